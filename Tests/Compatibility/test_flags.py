@@ -1,6 +1,7 @@
 """Starts a real etcd 3.5.1 and Martlet with the same command lines, variables and configuration files. Exit codes and the kind of message must be equal.
 Where etcd 3.6 differs from 3.5.1, or Martlet differs on purpose, a comment explains it."""
 import contextlib
+import gzip
 import http.client
 import json
 import os
@@ -13,7 +14,7 @@ import subprocess
 import tempfile
 
 from support.checks import check
-from support.servers import ETCD, SERVER, environment, free_port, wait_until
+from support.servers import ETCD, SERVER, Server, environment, free_port, wait_until
 
 USAGE = "Usage:"
 
@@ -258,6 +259,42 @@ nonsense: 1
     with running([*with_ports(URLS), "--log-format=console", "--log-level=warn"]) as (process, folder):
         lines = log_lines(os.path.join(folder, "log.err"), "single port")
         check("the console format and the log level take effect", lines and all(line.split("\t")[1] == "warn" for line in lines), lines[:2])
+
+
+def test_compressed_logs(tmp_path):
+    """Starts with a full log, an old compressed file, and the two files of an interrupted compression."""
+    full = b"".join(b"line %d\n" % number for number in range(300_000))
+    files = {"m.log": full, "m-2020-01-01T00-00-00.000.log.gz": gzip.compress(b"oldest\n"),
+             "m-2021-01-01T00-00-00.000.log": b"interrupted\n", "m-2021-01-01T00-00-00.000.log.gz": b"incomplete" * 100}
+    for name, data in files.items():
+        (tmp_path / name).write_bytes(data)
+    rotation = json.dumps({"maxsize": 1, "maxbackups": 2, "compress": True})
+    with Server(flags=["--log-outputs", str(tmp_path / "m.log"), "--enable-log-rotation", "--log-rotation-config-json", rotation]):
+        assert wait_until(lambda: [path.suffix for path in tmp_path.glob("m-*")] == [".gz", ".gz"]), os.listdir(tmp_path)
+    rotated = sorted(tmp_path.glob("m-*"))
+    check("the two newest rotated files are kept, with all their lines", [gzip.decompress(path.read_bytes()) for path in rotated] == [b"interrupted\n", full])
+    check("compression preserves the mode", rotated[1].stat().st_mode == (tmp_path / "m.log").stat().st_mode)
+
+
+def test_journal(tmp_path):
+    """The server runs with its own /run, in which the test provides the journal's socket."""
+    server = Server(flags=["--log-outputs", "systemd/journal"])
+    server.command = ["unshare", "--mount", "sh", "-c", f'mount --bind {tmp_path} /run && exec "$@"', "sh", *server.command]
+    with contextlib.closing(server):
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as journal:
+            os.makedirs(tmp_path / "systemd/journal")
+            journal.bind(str(tmp_path / "systemd/journal/socket"))
+            journal.settimeout(20)
+            server.launch()
+            line, priorities = {}, set()
+            while line.get("msg") != "ready to serve client requests":
+                priority, length, message = re.fullmatch(rb"PRIORITY=(\d)\nSYSLOG_IDENTIFIER=etcd\nMESSAGE\n(.{8})(.*)\n", journal.recv(65536), re.DOTALL).groups()
+                assert int.from_bytes(length, "little") == len(message)
+                line = json.loads(message)
+                priorities.add((line["level"], int(priority)))
+            check("only the journal receives the lines, with their priorities", priorities == {("info", 6), ("warn", 4)} and not server.log_tail(), priorities)
+        server.stop()
+        check("without the journal, lines are written to standard error", "shutting down" in server.log_tail(), server.log_tail())
 
 
 def test_memory_lock():

@@ -286,7 +286,7 @@ import Testing
         #expect(log.rotation?.maxByteCount == 2 << 20 && log.rotation?.maxAgeDays == 3)
         #expect(log.rotation?.maxBackupCount == 4 && log.rotation?.usesLocalTime == true)
         for bad in [
-            "{bad", "3", #"{"maxsize": "x"}"#, #"{"maxage": -1}"#, #"{"compress": true}"#, #"{"localtime": 1}"#,
+            "{bad", "3", #"{"maxsize": "x"}"#, #"{"maxage": -1}"#, #"{"compress": "x"}"#, #"{"localtime": 1}"#,
         ] {
             let text = error(["--enable-log-rotation", "--log-outputs=a.log", "--log-rotation-config-json", bad])
             #expect(text?.contains("log rotation") == true, "\(bad)")

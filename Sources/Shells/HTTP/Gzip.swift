@@ -1,10 +1,10 @@
 internal import CGRPCShim
-internal import Primitives
+package import Primitives
 
-/// Gzip compression of responses.
-enum Gzip {
+/// Gzip compression of responses and log files.
+package enum Gzip {
     /// Compresses data at zlib's fastest level. Returns nil if zlib fails.
-    static func compress(_ data: Bytes) -> Bytes? {
+    package static func compress(_ data: Bytes) -> Bytes? {
         var length = -1
         let compressed = unsafe Bytes(unsafeUninitializedCapacity: martlet_gzip_bound(data.count)) { output, count in
             length = unsafe data.withUnsafeBufferPointer { input in

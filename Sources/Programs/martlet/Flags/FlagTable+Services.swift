@@ -76,7 +76,7 @@ extension FlagTable {
         Flag("logger", .text, "zap", "Type of logger: zap."),
         Flag(
             "log-outputs", .uniqueWords, "default",
-            "Comma-separated log outputs: default (standard error), stderr, stdout or file paths."),
+            "Comma-separated log outputs: default (standard error), stderr, stdout, systemd/journal or file paths."),
         Flag("log-level", .text, "info", "Minimum severity of log lines: debug, info, warn, error, panic or fatal."),
         Flag(
             "log-format", .text, "json",
@@ -86,8 +86,8 @@ extension FlagTable {
             "Whether to rotate the log file. Requires exactly one file in --log-outputs."),
         Flag(
             "log-rotation-config-json", .text, defaultRotation,
-            "Settings of the rotation: maxsize in MB, maxage in days, maxbackups (0 is unlimited) and localtime. "
-                + "compress is not supported."
+            "Settings of the rotation: maxsize in MB, maxage in days, maxbackups (0 is unlimited), localtime "
+                + "and compress."
         ),
         Flag(
             "audit-log", .text, "",

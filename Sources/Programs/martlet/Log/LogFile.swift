@@ -1,4 +1,5 @@
 internal import Glibc
+internal import Platform
 internal import Primitives
 internal import Server
 
@@ -13,6 +14,8 @@ final class LogFile: @unchecked Sendable {
     private let permissions: mode_t
     private var descriptor: Int32
     private var byteCount: Int
+    /// Thread that compresses rotated files, which takes too long for a thread that logs. Started at its first use.
+    private var compressor: Worker<RotatedLogs>?
 
     init(path: String, rotation: LogRotation?, permissions: mode_t = 0o644) throws(ConfigurationError) {
         self.path = path
@@ -27,6 +30,7 @@ final class LogFile: @unchecked Sendable {
     }
 
     deinit {
+        compressor?.stop()
         Glibc.close(descriptor)
     }
 
@@ -69,22 +73,9 @@ final class LogFile: @unchecked Sendable {
         byteCount = Self.byteCount(of: next)
     }
 
-    // MARK: Rotation
-
-    /// The path in three parts: the directory with a trailing slash, the name before the last dot, and the rest.
-    private var parts: (directory: Substring, stem: Substring, suffix: Substring) {
-        let name = path.lastIndex(of: "/").map { path[path.index(after: $0)...] } ?? path[...]
-        let directory = path[..<name.startIndex]
-        guard let dot = name.lastIndex(of: ".") else { return (directory, name, "") }
-        return (directory, name[..<dot], name[dot...])
-    }
-
     private func rotate(_ rotation: LogRotation) {
-        let parts = parts
-        var now = timespec()
-        unsafe clock_gettime(CLOCK_REALTIME, &now)
-        let stamp = Self.stamp(now, isLocal: rotation.usesLocalTime)
-        let aside = "\(parts.directory)\(parts.stem)-\(stamp)\(parts.suffix)"
+        let rotated = RotatedLogs(of: path, rotation)
+        let aside = rotated.nextPath()
         // If renaming or opening fails, continue with the current file: an oversized file is better than lost lines.
         guard unsafe rename(path, aside) == 0 else { return }
         let next = Self.open(path, permissions)
@@ -96,55 +87,8 @@ final class LogFile: @unchecked Sendable {
         Glibc.close(descriptor)
         descriptor = next
         byteCount = Self.byteCount(of: next)
-        removeOld(rotation, nowSeconds: now.tv_sec)
-    }
-
-    private func removeOld(_ rotation: LogRotation, nowSeconds: Int) {
-        let parts = parts
-        let directory = parts.directory.isEmpty ? "./" : String(parts.directory)
-        guard let stream = unsafe opendir(directory) else { return }
-        var names: [String] = []
-        while let entry = unsafe readdir(stream) {
-            let name = unsafe withUnsafePointer(to: &entry.pointee.d_name) { field in
-                unsafe field.withMemoryRebound(to: CChar.self, capacity: MemoryLayout.size(ofValue: field.pointee)) {
-                    unsafe String(cString: $0)
-                }
-            }
-            if name.hasPrefix("\(parts.stem)-"), name.hasSuffix(parts.suffix), isStamped(name) { names.append(name) }
-        }
-        unsafe closedir(stream)
-        // Timestamps sort chronologically, so the newest file is first.
-        names.sort(by: >)
-        for (index, name) in names.enumerated() {
-            var status = stat()
-            let isThere = unsafe stat(directory + name, &status) == 0
-            let age = nowSeconds - status.st_mtim.tv_sec
-            let isOld = rotation.maxAgeDays > 0 && isThere && age > rotation.maxAgeDays * 86_400
-            let isTooMany = rotation.maxBackupCount > 0 && index >= rotation.maxBackupCount
-            if isOld || isTooMany { unsafe unlink(directory + name) }
-        }
-    }
-
-    /// Returns true if a name has the format of a rotated file.
-    private func isStamped(_ name: String) -> Bool {
-        let parts = parts
-        let stamp = name.dropFirst(parts.stem.count + 1).dropLast(parts.suffix.count)
-        let form = "0000-00-00T00-00-00.000"
-        return stamp.count == form.count
-            && zip(stamp, form).allSatisfy { $1 == "0" ? $0.isASCII && $0.isNumber : $0 == $1 }
-    }
-
-    private static func stamp(_ time: timespec, isLocal: Bool) -> String {
-        var seconds = time.tv_sec
-        var parts = unsafe tm()
-        if isLocal { unsafe localtime_r(&seconds, &parts) } else { unsafe gmtime_r(&seconds, &parts) }
-        func padded(_ number: Int, _ width: Int) -> String {
-            let text = String(number)
-            return String(repeating: "0", count: max(0, width - text.count)) + text
-        }
-        let date = unsafe [Int(parts.tm_year) + 1900, Int(parts.tm_mon) + 1, Int(parts.tm_mday)]
-        let clock = unsafe [Int(parts.tm_hour), Int(parts.tm_min), Int(parts.tm_sec)]
-        return padded(date[0], 4) + "-" + date[1...].map { padded($0, 2) }.joined(separator: "-") + "T"
-            + clock.map { padded($0, 2) }.joined(separator: "-") + "." + padded(time.tv_nsec / 1_000_000, 3)
+        guard rotation.compresses else { return rotated.cleanUp() }
+        if compressor == nil { compressor = Worker(name: "log-compressor") { { logs, _ in logs.cleanUp() } } }
+        compressor?.submit(rotated)
     }
 }

@@ -16,6 +16,7 @@ struct LogSettings: Equatable, Sendable {
     enum Output: Hashable, Sendable {
         case standardError
         case standardOutput
+        case journal
         case file(path: String)
     }
 
@@ -76,10 +77,7 @@ struct LogSettings: Equatable, Sendable {
         switch name {
         case "default", "stderr": return .standardError
         case "stdout": return .standardOutput
-        case "systemd/journal":
-            throw ConfigurationError(
-                "--log-outputs=systemd/journal is not supported: use stderr, which systemd writes to its journal"
-            )
+        case "systemd/journal": return .journal
         case "": throw ConfigurationError("--log-outputs must not have an empty path")
         default: return .file(path: name)
         }
@@ -102,6 +100,8 @@ struct LogRotation: Equatable, Sendable {
     var maxBackupCount = 0
     /// `localtime`: true if the names of rotated files contain the local time instead of UTC.
     var usesLocalTime = false
+    /// `compress`: true if rotated files are compressed with gzip.
+    var compresses = false
 
     init() {}
 
@@ -136,12 +136,7 @@ struct LogRotation: Equatable, Sendable {
             case "maxage": maxAgeDays = try count(key, value)
             case "maxbackups": maxBackupCount = try count(key, value)
             case "localtime": usesLocalTime = try flag(key, value)
-            case "compress":
-                if try flag(key, value) {
-                    throw ConfigurationError(
-                        "log rotation with \"compress\": true is not supported"
-                    )
-                }
+            case "compress": compresses = try flag(key, value)
             default: break
             }
         }

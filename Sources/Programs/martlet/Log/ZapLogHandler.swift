@@ -28,7 +28,7 @@ struct ZapLogHandler: LogHandler {
     }
 
     func log(event: LogEvent) {
-        sink.write(line(event))
+        sink.write(line(event), level: event.level)
     }
 
     /// Formats an event as a line with a trailing newline.
