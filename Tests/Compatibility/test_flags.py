@@ -14,7 +14,7 @@ import subprocess
 import tempfile
 
 from support.checks import check
-from support.servers import ETCD, SERVER, Server, environment, free_port, wait_until
+from support.servers import ETCD, SERVER, Server, environment, free_port, log_records, wait_until
 
 USAGE = "Usage:"
 
@@ -190,17 +190,24 @@ def test_variables_and_files():
     check(f"{len(cases) - len(different)} of {len(cases)} variables and files are rejected with etcd's error", not different, "\n       ".join(different[:10]))
 
 
-def test_unsupported_flags():
-    """Checks that flags which would be dangerous to ignore are rejected."""
-    lines = [["--discovery=http://a"], ["--discovery-proxy=http://a"]]
-    accepted = []
-    for arguments in lines:
-        with tempfile.TemporaryDirectory(prefix="martlet-flags-") as folder:
-            code, text, _ = outcome(SERVER, arguments, {}, folder, free_port())
-            flag = arguments[0].split("=")[0].replace("--experimental-", "--")
-            if code != 1 or flag not in text:
-                accepted.append(f"{arguments}: {code} {text}")
-    check(f"{len(lines)} flags that would be dangerous to ignore are rejected by name", not accepted, accepted)
+def test_v2_discovery():
+    """A new member that ignored the flag would form a cluster of its own. Members of existing clusters often still have it."""
+    flags = ["--discovery=http://a", "--discovery-proxy=http://a"]
+    with tempfile.TemporaryDirectory(prefix="martlet-flags-") as folder:
+        code, text, _ = outcome(SERVER, flags, {}, folder, free_port())
+        check("a member without data rejects --discovery", code == 1 and "--discovery is not supported" in text, (code, text))
+    with Server() as server:
+        server.stop()
+        server.command[server.command.index("--initial-cluster"):] = flags
+        server.start()
+        ignored = [record["flag"] for record in log_records(server.log) if record["msg"] == "a flag has no effect"]
+        check("a member with data starts, and logs that the flags have no effect", ignored == ["discovery", "discovery-proxy"], ignored)
+
+
+def test_feature_gates_without_effect():
+    with Server(flags=["--feature-gates=LeaseCheckpoint=true,SetMemberLocalAddr=true,PriorityRequest=false", "--experimental-stop-grpc-service-on-defrag"]) as server:
+        ignored = [record["feature-gate"] for record in log_records(server.log) if record["msg"] == "a feature gate has no effect"]
+        assert ignored == ["SetMemberLocalAddr", "StopGRPCServiceOnDefrag"]
 
 
 @contextlib.contextmanager

@@ -97,6 +97,8 @@ def test_v2_keys():
             code, out, err = run(*ours.command, seconds=20)
             ours.close()
             check(f"a directory with v2 keys is rejected: {text}", code == 1 and text in out + err, f"{code}, {(out + err)[-300:]}")
+            with Server(flags=["--v2-deprecation=write-only-skip-check"], data=holder.data) as ours, ours.client() as reader:
+                check("the check can be skipped, and all v3 writes remain", reader.call("KV/Put", key=b"k")["header"]["revision"] == (12 if flags else 2))
 
 
 def test_limited_address_space():

@@ -22,7 +22,7 @@ import Testing
         `discovery-fallback` in etcd's sample file, are ignored with a warning; a key that is set twice is an error.
 
         A command line with a syntax error ends the server with exit code 2 and the usage; one with an invalid setting ends it with exit
-        code 1 and the reason in the log. The tables show which flags have less effect than in etcd. An unsupported flag can be set to its default.
+        code 1 and the reason in the log. The tables show which flags have less effect than in etcd. The log names such flags and feature gates.
         [clusters.md](clusters.md) describes how members find and join each other.
 
         `gateway start` has its own flags, in the last table. `grpc-proxy` is not supported.

@@ -54,7 +54,7 @@ extension Applier {
         switch request {
         case .malformed: break
         case .old(let request):
-            if request.isFromClient { throw .clientV2Request }
+            if request.isFromClient, !settings.ignoresV2Data { throw .clientV2Request }
             try? applyOld(request, &outcome)
         case .current(let request):
             if let set = request.clusterVersionSet { _ = try? cluster.setVersion(set.ver) }

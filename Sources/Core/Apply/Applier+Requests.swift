@@ -15,7 +15,7 @@ extension Applier {
         case .malformed:
             return ApplyOutcome(result: .failure(.malformedEntry("an undecodable request")))
         case .old(let request):
-            if request.isFromClient { throw .clientV2Request }
+            if request.isFromClient, !settings.ignoresV2Data { throw .clientV2Request }
             return outcome(requestID: request.id) { outcome throws(EtcdError) in
                 try applyOld(request, &outcome)
             }

@@ -89,6 +89,8 @@ package struct ApplySettings: Sendable {
     /// True if lease checkpoints survive a restart even if the cluster version is below 3.6 (feature gate
     /// `LeaseCheckpointPersist`).
     package var persistsLeaseCheckpoints = false
+    /// True if data of the v2 API is discarded instead of rejected (`--v2-deprecation=write-only-skip-check`).
+    package var ignoresV2Data = false
 
     /// Time after which an unused simple token expires (`--auth-token-ttl`).
     package var tokenLifetimeNanoseconds = AuthStore.defaultTokenLifetimeNanoseconds

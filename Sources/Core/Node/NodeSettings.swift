@@ -71,6 +71,8 @@ package struct NodeSettings: Sendable {
     package var checkpointsLeases = false
     /// The feature gate LeaseCheckpointPersist.
     package var persistsLeaseCheckpoints = false
+    /// True if data of the v2 API is discarded instead of rejected (`--v2-deprecation=write-only-skip-check`).
+    package var ignoresV2Data = false
     /// Time between two checkpoints of a lease, in nanoseconds.
     package var leaseCheckpointIntervalNanoseconds: UInt64 = 300_000_000_000
     /// `--experimental-bootstrap-defrag-threshold-megabytes`, in bytes: the file is defragmented at the start if at

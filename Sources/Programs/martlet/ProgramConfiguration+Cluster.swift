@@ -67,6 +67,7 @@ extension ProgramConfiguration {
         if !flags.text("discovery-srv").isEmpty {
             return .services(domain: flags.text("discovery-srv"), suffix: flags.text("discovery-srv-name"))
         }
+        if !flags.text("discovery").isEmpty { return .v2Discovery }
         return flags.isSet("initial-cluster") ? .members(flags.text("initial-cluster")) : .onlyThisMember
     }
 

@@ -22,8 +22,8 @@ struct ProgramConfiguration {
     init(_ given: FlagSet, notes: [Note] = []) throws {
         var flags = given
         try flags.resolveAliases()
-        self.notes = notes + Self.notes(of: flags)
         let features = try Self.features(flags)
+        self.notes = notes + Self.notes(of: flags) + Self.notes(of: features)
         log = try LogSettings(flags)
         audit = AuditSettings(flags)
         locksMemory = flags.boolean("memory-mlock")
@@ -35,6 +35,7 @@ struct ProgramConfiguration {
         // All other values mean `basic` (etcd v3.6 `server/etcdserver/api/v3rpc/grpc.go`).
         server.grpc.measuresHandling = flags.text("metrics") == "extensive"
         server.node.walDirectory = flags.text("wal-dir").isEmpty ? nil : Self.absolute(flags.text("wal-dir"))
+        server.node.ignoresV2Data = flags.text("v2-deprecation") == FlagTable.skipV2Check
         if name == "default" {
             self.notes.append(
                 Note(
@@ -51,7 +52,6 @@ struct ProgramConfiguration {
         try readTLSProtocols(flags)
         try readLimits(flags)
         try readTokens(flags)
-        try Self.rejectUnsupported(flags)
     }
 
     private static func absolute(_ path: String) -> String {
@@ -73,11 +73,13 @@ struct ProgramConfiguration {
         }
     }
 
-    /// Rejects flags that would be harmful to ignore.
-    private static func rejectUnsupported(_ flags: FlagSet) throws(ConfigurationError) {
-        for flag in flags.given where flags.differsFromDefault(flag.name) {
-            guard case .rejected(let reason) = flag.effect else { continue }
-            throw ConfigurationError("--\(flag.name) is not supported: \(reason)")
+    /// Returns warnings about changed feature gates that have no effect.
+    private static func notes(of features: FeatureGates) -> [Note] {
+        FeatureGates.Gate.allCases.compactMap { gate in
+            guard let reason = gate.reasonForNoEffect, features.isEnabled(gate) != gate.isOnByDefault else {
+                return nil
+            }
+            return Note("a feature gate has no effect", ["feature-gate": gate.rawValue, "reason": reason])
         }
     }
 

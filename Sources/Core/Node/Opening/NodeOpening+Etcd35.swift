@@ -14,7 +14,8 @@ extension NodeOpening {
         let cluster = applier.cluster
         var image = MembershipImage()
         if log.snapshot.index > 0 {
-            guard let snapshot = try loadSnapshot(log.snapshot), let found = try MembershipImage(snapshot) else {
+            guard let snapshot = try loadSnapshot(log.snapshot), let found = try MembershipImage(snapshot, settings)
+            else {
                 return [
                     "there is no readable .snap file of the snapshot at \(log.snapshot.index): using the members in the store, "
                         + "which may be out of date"
@@ -42,9 +43,9 @@ extension MembershipImage {
     /// Reads the members in a snapshot of etcd 3.6 or earlier; nil if they are unreadable.
     ///
     /// - Throws: `clientV2Data`.
-    init?(_ snapshot: RaftSnapshot) throws(NodeError) {
+    init?(_ snapshot: RaftSnapshot, _ settings: NodeSettings) throws(NodeError) {
         guard let membership = try? V2StoreMembership(decoding: snapshot.data ?? []) else { return nil }
-        if membership.hasClientData { throw .clientV2Data }
+        if membership.hasClientData, !settings.ignoresV2Data { throw .clientV2Data }
         self.init(
             members: membership.members.map { member in
                 ClusterMember(

@@ -36,6 +36,7 @@ struct StoreOpening {
         applySettings.tokenLifetimeNanoseconds = settings.tokenLifetimeNanoseconds
         applySettings.tokenSigner = settings.tokenSigner
         applySettings.persistsLeaseCheckpoints = settings.persistsLeaseCheckpoints
+        applySettings.ignoresV2Data = settings.ignoresV2Data
         let applier: Applier
         do throws(ApplyError) {
             applier = try Applier.open(store: store, mvcc: mvcc, settings: applySettings)

@@ -49,7 +49,8 @@ package struct SnapshotPreparation: Sendable {
     /// Takes the members from the message if the leader runs etcd 3.5: that version does not keep the members in the
     /// file up to date (`MembershipImage`).
     private func correctMembers(_ cluster: Cluster, _ contents: inout SnapshotContents) throws(NodeError) {
-        guard cluster.storageVersion == nil, let snapshot = message.snapshot, let image = try MembershipImage(snapshot),
+        guard cluster.storageVersion == nil, let snapshot = message.snapshot,
+            let image = try MembershipImage(snapshot, settings),
             let membership = try? V2StoreMembership(decoding: snapshot.data ?? [])
         else { return }
         cluster.replace(by: image)

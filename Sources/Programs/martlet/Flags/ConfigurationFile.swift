@@ -66,7 +66,8 @@ struct ConfigurationFile {
     private mutating func set(_ flag: Flag, _ text: String) throws {
         switch flag.name {
         // etcd accepts any phase and enforces the default.
-        case "v2-deprecation": return try flags.set(flag.name, fromFile: flag.defaultText)
+        case "v2-deprecation" where text != FlagTable.skipV2Check:
+            return try flags.set(flag.name, fromFile: flag.defaultText)
         case "initial-cluster-state" where !["", "new", "existing"].contains(text):
             throw ConfigurationError("unexpected clusterState \(GoText.quoted(text))")
         default: break

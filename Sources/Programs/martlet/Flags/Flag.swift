@@ -7,8 +7,6 @@ struct Flag: Sendable {
         case full
         /// No effect: the flag is accepted for compatibility with etcd's command lines. The text is the reason.
         case none(String)
-        /// Values other than the default are rejected, because ignoring them would be harmful. The text is the reason.
-        case rejected(String)
         /// An old name of another flag, accepted with a warning.
         case alias(of: String)
         /// An old name of a feature gate, accepted with a warning.
@@ -63,7 +61,6 @@ struct Flag: Sendable {
         switch effect {
         case .full: nil
         case .none(let reason): "No effect: \(reason)."
-        case .rejected(let reason): "Not supported: \(reason)."
         case .alias(let name): "Use --\(name)."
         case .gate(let name): "Use --feature-gates=\(name)=true."
         case .forgotten: "No effect."

@@ -155,14 +155,18 @@ extension FlagTable {
             .none("all data is always synced")),
     ]
 
+    /// The value of `--v2-deprecation` that permits keys of the v2 API (etcd 3.6.13 and later).
+    static let skipV2Check = "write-only-skip-check"
+
     static let deprecated: [Flag] =
         renamed + gated + [
             Flag(
                 "v2-deprecation",
-                .choice(["write-only", "write-only-drop-data", "gone"], namesValue: true), "write-only",
-                "Phase of the removal of etcd's v2 store.", .none("Martlet has no v2 store"),
+                .choice(["write-only", skipV2Check, "write-only-drop-data", "gone"], namesValue: true), "write-only",
+                "Phase of the removal of etcd's v2 store. Data with keys of the v2 API is rejected, except with "
+                    + "\(skipV2Check), which discards these keys.",
                 deprecation: "--v2-deprecation is deprecated and scheduled for removal in v3.8. "
-                    + "The default value is enforced, ignoring user input.")
+                    + "The default value is enforced, ignoring user input other than \(skipV2Check).")
         ]
         + [
             "cluster-active-size", "cluster-remove-delay", "cluster-sync-interval", "config", "force",

@@ -145,7 +145,7 @@ enum FlagTable {
 
     /// Flags for discovering the other members of a cluster.
     private static let discovery: [Flag] = {
-        let gone = Flag.Effect.rejected("etcd 3.6 removed v2 discovery; use --discovery-endpoints")
+        let gone = Flag.Effect.none("a member with data ignores it, and a new member needs --discovery-endpoints")
         let none = Flag.Effect.none("requests have a timeout, and connections send no pings")
         return [
             Flag("discovery", .text, "", "URL of etcd's v2 discovery service.", gone),

@@ -47,6 +47,8 @@ struct Bootstrap {
         case .registry: InitialCluster(name: node.name, urls: peerURLs)
         case .services(let domain, let suffix):
             try services.members(domain: domain, suffix: suffix, name: node.name, peerURLs: peerURLs)
+        case .v2Discovery:
+            throw BootstrapError("--discovery is not supported for a member without data: use --discovery-endpoints")
         }
     }
 

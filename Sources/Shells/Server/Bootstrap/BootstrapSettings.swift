@@ -13,6 +13,8 @@ public struct BootstrapSettings: Equatable, Sendable {
         case services(domain: String, suffix: String)
         /// Another etcd cluster in which the members register (`--discovery-endpoints`).
         case registry(RegistrySettings)
+        /// The discovery service of etcd 2 (`--discovery`). Only a member that already has data can start with it.
+        case v2Discovery
     }
 
     /// The source of the list of members.

@@ -28,8 +28,7 @@ extension ServerConfiguration {
             "pre-vote": .stringConvertible(true),
             "downgrade-check-interval": Self.duration(node.downgradeCheckNanoseconds),
             "max-learners": .stringConvertible(node.maxLearnerCount), "feature-gates": "\(features)",
-            // etcd 3.6 enforces this phase.
-            "v2-deprecation": "write-only",
+            "v2-deprecation": node.ignoresV2Data ? "write-only-skip-check" : "write-only",
         ]
     }
 
