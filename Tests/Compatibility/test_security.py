@@ -97,6 +97,15 @@ def test_secrets(tokens, tmp_path):
         check(f"{tokens}: passwords and tokens are in no log, file or debugging endpoint", not found and len(log_records(server.log)) > 10, found)
 
 
+@pytest.mark.parametrize("flags", [["--discovery-password", "hunter2"], ["-discovery-password=hunter2"]], ids=["two words", "one word"])
+def test_passwords_in_the_configuration(flags):
+    server = Server(flags=flags)
+    server.command = ["env", "ETCD_ROOT_PASSWORD=hunter2", *server.command]
+    with server:
+        log = str(log_records(server.log))
+        assert "hunter2" not in log and "discovery-password" in log and "ETCD_ROOT_PASSWORD" in log
+
+
 def test_unfinished_handshakes(tmp_path):
     """A server without a limit keeps such connections forever (CVE-2026-73500)."""
     authority = Authority(str(tmp_path))

@@ -91,7 +91,7 @@ enum Command {
                 log.log(level: severity == .error ? .error : .debug, "\(text)")
             }
         }
-        log.info("Running: ", metadata: ["args": .array(arguments.map { .string($0) })])
+        log.info("Running: ", metadata: ["args": .array(redacted(arguments).map { .string($0) })])
         for note in configuration.notes {
             log.log(
                 level: note.isWarning ? .warning : .info, "\(note.message)",
@@ -108,6 +108,15 @@ enum Command {
         } catch {
             // The server has logged the error.
             return 1
+        }
+    }
+
+    /// Returns a command line without the value of `--discovery-password`.
+    private static func redacted(_ arguments: [String]) -> [String] {
+        let flag = "discovery-password"
+        return zip([""] + arguments, arguments).map { previous, word in
+            if previous.drop(while: { $0 == "-" }) == flag { return "***" }
+            return word.drop { $0 == "-" }.hasPrefix(flag + "=") ? "--\(flag)=***" : word
         }
     }
 

@@ -79,8 +79,10 @@ struct FlagSet {
                             ["environment-variable": variable]))
                 }
             } else {
-                notes.append(
-                    Note("unrecognized environment variable", ["environment-variable": "\(variable)=\(value)"]))
+                // Container images use such variables for their own scripts, for example `ETCD_ROOT_PASSWORD`.
+                let isSecret = variable.split(separator: "_").contains { ["PASSWORD", "SECRET", "TOKEN"].contains($0) }
+                let text = "\(variable)=\(isSecret ? "***" : value)"
+                notes.append(Note("unrecognized environment variable", ["environment-variable": text]))
             }
         }
         return notes
