@@ -71,14 +71,6 @@ import Testing
         #expect(error?.description == text)
     }
 
-    @Test func keysOfAllUsersAreReported() throws {
-        let folder = try Folder()
-        _ = chmod(folder.files.key, 0o640)
-        #expect(folder.files.exposedKeys.isEmpty)
-        _ = chmod(folder.files.key, 0o644)
-        #expect(folder.files.exposedKeys == [folder.files.key])
-    }
-
     @Test func selfSignedCertificates() throws {
         let disk = SimulatedDisk()
         let certificate = SelfSignedCertificate(hosts: ["127.0.0.1", "::1", "localhost"], validityYears: 1)

@@ -1,9 +1,11 @@
 """Tests the security properties in SECURITY.md that clients, operators and other users of the machine can observe."""
+import contextlib
 import http.client
 import os
 import re
 import socket
 import stat
+import tempfile
 import time
 
 import pytest
@@ -35,6 +37,30 @@ def test_file_modes():
     check(f"{len(set(expected) & set(got))} kinds of files have etcd's permissions", not different and len(set(expected) & set(got)) > 4, f"{different} {got}")
     more = {name: mode for name, mode in got.items() if name not in expected and int(mode, 8) & 0o077}
     check("no other users can read Martlet's own files", not more, more)
+
+
+@pytest.mark.parametrize("use", ["clients", "peers", "tokens"])
+def test_readable_keys(use):
+    with tempfile.TemporaryDirectory(prefix="martlet-keys-", dir="/tmp") as folder:
+        certificate, key = Authority(folder).issue("server")
+        flags = {"clients": ["--cert-file", certificate, "--key-file", key], "peers": ["--peer-cert-file", certificate, "--peer-key-file", key],
+                 "tokens": ["--auth-token", f"jwt,sign-method=HS256,priv-key={key}"]}[use]
+
+        def outcome(folder_mode, key_mode, *prefix):
+            """Returns whether the server starts, and whether it reports the key."""
+            os.chmod(folder, folder_mode)
+            os.chmod(key, key_mode)
+            with contextlib.closing(Server(flags=flags)) as server:
+                server.command = [*prefix, *server.command]
+                with contextlib.suppress(RuntimeError):
+                    server.start()
+                return server.alive(), "all users of the system can read" in str(log_records(server.log))
+
+        check("a key that all users can read is rejected", outcome(0o755, 0o644) == (False, True))
+        check("its group may read a key", outcome(0o755, 0o640) == (True, False))
+        check("its directory may protect a key", outcome(0o750, 0o644) == (True, False))
+        mount = ["unshare", "--mount", "sh", "-c", f'mount --bind -o ro {folder} {folder} && exec "$@"', "sh"]
+        check("a mounted secret is accepted with a warning", outcome(0o755, 0o644, *mount) == (True, True))
 
 
 def request(server, method, path, body=None, **headers):

@@ -36,6 +36,7 @@ extension ProgramConfiguration {
         }
         let publicKey = try Self.readKey(options["pub-key"])
         let privateKey = try Self.readKey(options["priv-key"])
+        if let path = options["priv-key"] { try checkPrivateKey(path) }
         if options["sign-method"] == "none" {
             throw ConfigurationError("unsupported signing method: *jwt.signingMethodNone")
         }

@@ -52,6 +52,20 @@ struct ProgramConfiguration {
         try readTLSProtocols(flags)
         try readLimits(flags)
         try readTokens(flags)
+        for flag in ["key-file", "peer-key-file", "peer-client-key-file", "discovery-key"] {
+            try checkPrivateKey(flags.text(flag))
+        }
+    }
+
+    /// Rejects a private key that all users of the system can read. etcd accepts it.
+    mutating func checkPrivateKey(_ path: String) throws(ConfigurationError) {
+        switch KeyFileAccess(of: path) {
+        case .restricted: break
+        case .readOnlyMount: notes.append(Note("all users of the system can read a private key", ["key-file": path]))
+        case .exposed:
+            throw ConfigurationError(
+                "all users of the system can read the private key \(path); change its mode to 0600")
+        }
     }
 
     private static func absolute(_ path: String) -> String {

@@ -1,6 +1,3 @@
-internal import Environment
-internal import Platform
-
 /// Files and rules for the TLS connections of a server: those of its clients (`--cert-file` and others), or those between
 /// members (`--peer-cert-file` and others), which the server also opens itself. Empty paths are not set.
 package struct CertificateFiles: Hashable, Sendable, CustomStringConvertible {
@@ -39,14 +36,6 @@ package struct CertificateFiles: Hashable, Sendable, CustomStringConvertible {
     package var description: String {
         "cert = \(certificate), key = \(key), client-cert=\(clientCertificate), client-key=\(clientKey), "
             + "trusted-ca = \(authorities), client-cert-auth = \(requiresClientCertificate), crl-file = \(revocations)"
-    }
-
-    /// The key files that all users of the system can access.
-    package var exposedKeys: [String] {
-        [key, clientKey].filter { path in
-            guard !path.isEmpty, let status = try? RealDisk().status(path) else { return false }
-            return status.permissions & 0o007 != 0
-        }
     }
 
     /// Files with the authorities that the system trusts, in the order in which Go searches them (Go 1.23

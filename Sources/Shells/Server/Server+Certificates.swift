@@ -37,10 +37,6 @@ extension Server {
             log.info(
                 "starting with \(side) TLS", metadata: ["tls-info": "\(files)", "cipher-suites": .array(suites)])
         }
-        // Such files must be accepted: Kubernetes mounts secrets with mode 0644 by default.
-        for path in files.exposedKeys {
-            log.warning("a private key is accessible to all users of the system", metadata: ["key-file": "\(path)"])
-        }
         return try CertificateStore(files) { reason in
             log.error(
                 "changed certificates are invalid; the previous ones remain in use",
