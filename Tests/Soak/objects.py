@@ -8,7 +8,7 @@ from typing import Dict, List, NamedTuple, Optional
 import grpc
 
 from support.messages import SCHEMA, decode, encode
-from support.servers import Server
+from support.servers import Client
 from support.watch_recorder import WATCH, digest
 
 PAGE = 100  # objects per page of a list
@@ -26,8 +26,8 @@ class Rejected(Exception):
 class Caller:
     """Sends requests, and distinguishes an unavailable server from a rejection."""
 
-    def __init__(self, server: Server) -> None:
-        self.client = server.client()
+    def __init__(self, endpoint: str) -> None:
+        self.client = Client(endpoint)
 
     def call(self, method: str, **fields: object) -> dict:
         path = "/etcdserverpb." + method
@@ -83,9 +83,9 @@ class Tally:
 class Writer(threading.Thread):
     """Creates, updates and deletes objects of one resource with optimistic transactions, and sometimes lists them."""
 
-    def __init__(self, server: Server, tally: Tally, prefix: bytes, count: int, sizes: List[int], rate: float, seed: str, seconds_to_live: int = 0) -> None:
+    def __init__(self, endpoint: str, tally: Tally, prefix: bytes, count: int, sizes: List[int], rate: float, seed: str, seconds_to_live: int = 0) -> None:
         super().__init__(daemon=True)
-        self.caller, self.tally, self.prefix, self.count, self.sizes, self.rate = Caller(server), tally, prefix, count, sizes, rate
+        self.caller, self.tally, self.prefix, self.count, self.sizes, self.rate = Caller(endpoint), tally, prefix, count, sizes, rate
         self.random, self.seconds_to_live, self.running = random.Random(seed), seconds_to_live, True
         self.lease, self.lease_until = 0, 0.0
 
@@ -129,10 +129,10 @@ class Writer(threading.Thread):
 class Cache(threading.Thread):
     """A watch cache. Each event must be consistent with its content. At each bookmark and at the end, it must equal the store at that revision."""
 
-    def __init__(self, server: Server, tally: Tally, prefix: bytes) -> None:
+    def __init__(self, endpoint: str, tally: Tally, prefix: bytes) -> None:
         super().__init__(daemon=True)
-        self.server, self.tally, self.prefix, self.running = server, tally, prefix, True
-        self.caller = Caller(server)
+        self.tally, self.prefix, self.running = tally, prefix, True
+        self.caller = Caller(endpoint)
         self.objects: Dict[bytes, CachedObject] = {}
         self.revision = 0
         self.requests: "queue.Queue[Optional[bytes]]" = queue.Queue()

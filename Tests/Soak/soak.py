@@ -2,15 +2,20 @@
 
   soak.py                          run for ten minutes
   soak.py --seconds 60             run for a minute
+  soak.py --members 3              run a cluster
   soak.py --write docs/soak.md     also append a row to the table in that file
 
 Optimistic transactions create, update and delete objects of several resources, some of which have 1 MB. Events have leases that expire. Old revisions
 are compacted every few seconds. A watch cache for each resource is compared with the store at every bookmark and at the end.
 
-During the first 40 % of the time, the server is repeatedly stopped, alternately with SIGTERM and SIGKILL, and watches resume from the last revision
-they received. During the rest it runs without interruption, and its memory and number of file descriptors must not grow."""
+During the first 40 % of the time, a single member is repeatedly stopped, alternately with SIGTERM and SIGKILL, and watches resume from the last revision
+they received. During the rest it runs without interruption, and its memory and number of file descriptors must not grow.
+
+In a cluster, one member is restarted every minute until the end, in half of the cases as the leader, and its clients continue at another member. The last
+member is never restarted, because that would hide a leak."""
 import argparse
 import datetime
+import itertools
 import os
 import signal
 import subprocess
@@ -23,14 +28,15 @@ sys.path.insert(0, os.path.join(ROOT, "Tests", "Compatibility"))
 from figures import Sampler, slope  # noqa: E402
 from objects import Cache, Caller, Rejected, Tally, Unavailable, Writer  # noqa: E402
 from support.checks import check, finish, note  # noqa: E402
-from support.servers import SERVER, Server  # noqa: E402
+from support.cluster import Cluster, Settings  # noqa: E402
+from support.servers import SERVER  # noqa: E402
 
 # (prefix, objects per namespace, sizes in bytes, writes per second, TTL in seconds)
 RESOURCES = [
     (b"/registry/pods/", 60, [1000, 2000, 4000], 40, 0), (b"/registry/leases/", 20, [300], 60, 0),
     (b"/registry/configmaps/", 4, [500, 20_000, 200_000, 1_000_000], 3, 0), (b"/registry/events/", 200, [600], 40, 10)]
-RESTART_FRACTION = 0.4  # fraction of the duration during which the server is restarted
-RESTART_EVERY = 20.0  # seconds between two restarts
+RESTART_FRACTION = 0.4  # fraction of the duration during which a single member is restarted
+RESTART_EVERY, CLUSTER_RESTART_EVERY = 20.0, 60.0  # seconds between two restarts
 COMPACT_EVERY, COMPACT_BEHIND = 3.0, 12.0  # seconds
 MEMORY_GROWTH = 0.25  # permitted growth of anonymous memory after the restarts, as a fraction of its mean
 MEMORY_SLACK = 24 << 20  # growth in bytes that is always permitted
@@ -38,23 +44,29 @@ DESCRIPTOR_SPREAD = 8
 
 
 class Soak:
-    def __init__(self, seconds: float, seed: int) -> None:
-        self.seconds, self.server, self.tally = seconds, Server(), Tally()
-        self.server.start()
-        self.caller = Caller(self.server)
-        self.writers = [Writer(self.server, self.tally, prefix, count, sizes, rate, f"{seed}/{prefix!r}/{number}", ttl)
+    def __init__(self, cluster: Cluster, seconds: float, seed: int) -> None:
+        self.cluster, self.seconds, self.tally = cluster, seconds, Tally()
+        members = cluster.members
+        self.restart_every, self.restart_until = (CLUSTER_RESTART_EVERY, seconds) if len(members) > 1 else (RESTART_EVERY, seconds * RESTART_FRACTION)
+        # A client uses the first member in its list that it can reach.
+        endpoints = itertools.cycle("ipv4:" + ",".join(member.endpoint for member in members[first:] + members[:first]) for first in range(len(members)))
+        self.caller = Caller(next(endpoints))
+        self.writers = [Writer(next(endpoints), self.tally, prefix, count, sizes, rate, f"{seed}/{prefix!r}/{number}", ttl)
                         for prefix, count, sizes, rate, ttl in RESOURCES for number in range(2)]
-        self.caches = [Cache(self.server, self.tally, prefix) for prefix, *_ in RESOURCES]
-        self.sampler = Sampler(lambda: self.server.process.pid)
+        # Watches use only members that are restarted. Otherwise, all of them would soon remain at the last member.
+        restarted = members[:-1] or members
+        self.caches = [Cache("ipv4:" + ",".join(member.endpoint for member in restarted), self.tally, prefix) for prefix, *_ in RESOURCES]
+        self.sampler = Sampler(lambda: members[-1].process.pid)
+        self.plan = itertools.cycle(itertools.product((True, False), (signal.SIGTERM, signal.SIGKILL), restarted))
         self.heads: list = []  # (time, revision)
-        self.restarts = {"SIGTERM": 0, "SIGKILL": 0}
+        self.restarts = 0
         self.longest_restart = 0.0
 
     def run(self) -> None:
         for thread in [*self.caches, *self.writers, self.sampler]:
             thread.start()
         began = time.monotonic()
-        next_restart, next_compaction, next_progress = began + RESTART_EVERY, began + COMPACT_EVERY, began
+        next_restart, next_compaction, next_progress = began + self.restart_every, began + COMPACT_EVERY, began
         while (now := time.monotonic()) < began + self.seconds:
             if now >= next_progress:
                 next_progress = now + 0.7
@@ -63,11 +75,11 @@ class Soak:
             if now >= next_compaction:
                 next_compaction = now + COMPACT_EVERY
                 self.compact(now)
-            if now >= next_restart and now < began + self.seconds * RESTART_FRACTION:
-                next_restart = now + RESTART_EVERY
+            if now >= next_restart and now < began + self.restart_until:
+                next_restart = now + self.restart_every
                 self.restart()
-            if not self.server.alive():
-                self.tally.fail(f"the server stopped by itself: {self.server.log_tail()}")
+            if self.cluster.up() != self.cluster.members:
+                self.tally.fail(f"a member stopped by itself: {self.cluster.tails()}")
                 return
             time.sleep(0.05)
         self.settle()
@@ -91,14 +103,15 @@ class Soak:
                 self.tally.fail(str(error))
 
     def restart(self) -> None:
-        kind = "SIGTERM" if self.restarts["SIGTERM"] <= self.restarts["SIGKILL"] else "SIGKILL"
+        as_leader, kind, member = next(self.plan)
+        self.cluster.move_leader(member if as_leader else self.cluster.members[-1])
         began = time.monotonic()
-        self.server.process.send_signal(getattr(signal, kind))
-        code = self.server.process.wait(30)
-        if kind == "SIGTERM" and code not in (0, -signal.SIGTERM):
-            self.tally.fail(f"SIGTERM: exit code {code}: {self.server.log_tail()}")
-        self.server.start()
-        self.restarts[kind] += 1
+        member.process.send_signal(kind)
+        code = member.process.wait(30)
+        if kind == signal.SIGTERM and code not in (0, -signal.SIGTERM):
+            self.tally.fail(f"SIGTERM: exit code {code}: {member.log_tail()}")
+        member.start()
+        self.restarts += 1
         self.longest_restart = max(self.longest_restart, time.monotonic() - began)
 
     def settle(self) -> None:
@@ -123,10 +136,12 @@ class Soak:
             elif cache.compare(cache.revision, values=True):
                 self.tally.add("caches equal at the end")
         self.sampler.running = False
+        if problem := self.cluster.inconsistency():
+            self.tally.fail(problem)
 
 
 def check_results(soak: Soak) -> dict:
-    counts, restarts = soak.tally.counts, sum(soak.restarts.values())
+    counts, restarts = soak.tally.counts, soak.restarts
     life = soak.sampler.last_life(min(60, soak.seconds * 0.1))
     span = life[-1].seconds - life[0].seconds
     memory = [(sample.seconds, sample.anonymous) for sample in life]
@@ -137,14 +152,14 @@ def check_results(soak: Soak) -> dict:
     check(f"each cache equals the store at {counts.get('bookmarks compared', 0)} bookmarks and at the end",
           counts.get("caches equal at the end") == len(RESOURCES) and counts.get("bookmarks compared", 0) > soak.seconds / 5, counts)
     check(f"{restarts} restarts, the longest {soak.longest_restart:.1f} s; watches continue without a new list",
-          counts.get("caches filled by a list") == len(RESOURCES) and (restarts or soak.seconds < 2 * RESTART_EVERY), counts)
+          counts.get("caches filled by a list") == len(RESOURCES) and (restarts or soak.restart_until <= soak.restart_every), counts)
     check(f"anonymous memory does not grow: {mean / 2**20:.0f} MiB, {growth / 2**20:+.1f} MiB in {span:.0f} s ({growth / 2**20 / max(span, 1) * 60:+.2f} MiB per minute)",
           growth <= max(MEMORY_SLACK, MEMORY_GROWTH * mean), f"from {memory[0][1] >> 20} to {memory[-1][1] >> 20} MiB")
     check(f"the number of file descriptors does not grow: {min(descriptors)} to {max(descriptors)}", max(descriptors) - min(descriptors) <= DESCRIPTOR_SPREAD)
     check("all kinds of operations were performed", all(counts.get(name) for name in ("compactions", "leases granted", "successful transactions", "objects listed")), counts)
     for name, count in sorted(counts.items()):
         note(f"{count:9} {name}")
-    return {"events": counts.get("events", 0), "writes": counts.get("successful transactions", 0), "bookmarks": counts.get("bookmarks compared", 0),
+    return {"members": len(soak.cluster.members), "events": counts.get("events", 0), "writes": counts.get("successful transactions", 0), "bookmarks": counts.get("bookmarks compared", 0),
             "compactions": counts.get("compactions", 0), "restarts": restarts, "longest": soak.longest_restart, "mean": mean / 2**20,
             "growth": growth / 2**20 / max(span, 1) * 60, "descriptors": f"{min(descriptors)}-{max(descriptors)}", "errors": len(soak.tally.errors)}
 
@@ -152,23 +167,22 @@ def check_results(soak: Soak) -> dict:
 def write(path: str, seconds: float, row: dict) -> None:
     commit = subprocess.run(["git", "rev-parse", "--short=12", "HEAD"], cwd=ROOT, capture_output=True, text=True, check=False).stdout.strip()
     with open(path, "a", encoding="utf-8") as file:
-        file.write(f"| {datetime.date.today()} | {commit} | {seconds:.0f} s | {row['writes']} | {row['events']} | {row['bookmarks']} | {row['compactions']} | "
+        file.write(f"| {datetime.date.today()} | {commit} | {row['members']} | {seconds:.0f} s | {row['writes']} | {row['events']} | {row['bookmarks']} | {row['compactions']} | "
                    f"{row['restarts']} ({row['longest']:.1f} s) | {row['errors']} | {row['mean']:.0f} MiB | {row['growth']:+.2f} MiB | {row['descriptors']} |\n")
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seconds", type=float, default=600)
+    parser.add_argument("--members", type=int, choices=(1, 3, 5), default=1)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--write", metavar="FILE")
     arguments = parser.parse_args()
     note(f"{SERVER}, {arguments.seconds:.0f} s, seed {arguments.seed}")
-    soak = Soak(arguments.seconds, arguments.seed)
-    try:
+    with Cluster(["martlet"] * arguments.members, Settings(heartbeat=100, election=1000)) as cluster:
+        soak = Soak(cluster, arguments.seconds, arguments.seed)
         soak.run()
         row = check_results(soak)
-    finally:
-        soak.server.close()
     if arguments.write:
         write(arguments.write, arguments.seconds, row)
     finish()
