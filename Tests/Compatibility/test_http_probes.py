@@ -47,6 +47,13 @@ def test_debug_variables():
     check("/debug/vars has memory statistics", set(memory) <= set(etcd["memstats"]) and 0 < memory.get("HeapAlloc", 0) <= memory["HeapSys"], memory)
 
 
+def test_profiles():
+    with Server(flags=["--enable-pprof"]) as server:
+        for path in ("/debug/pprof/", "/debug/pprof/heap", "/debug/pprof/profile?seconds=1"):
+            status, _, body = get(server.endpoint.split(":")[1], path)
+            check(f"{path} explains that there are no profiles", status == 404 and "use perf" in body, (status, body))
+
+
 def get(port, path, host="localhost", method="GET", **headers):
     """Returns (status, allowed origin or None, body)."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=5)

@@ -50,6 +50,9 @@ package final class MonitoringAPI {
         case .response(let response): call.respond(response)
         case .route(.version): call.respond(member.versions.response)
         case .route(.variables): respondWithVariables(call)
+        // The status is that of etcd without `--enable-pprof`.
+        case .route(.profiles):
+            call.respond(.error(404, "Martlet has no Go profiles; use perf, /debug/vars or /metrics"))
         case .route(.metrics): respondWithMetrics(call)
         case .route(.health): checkHealth(HealthQuery(query), call)
         case .route(.allChecks(let probe)):

@@ -9,6 +9,8 @@ package enum MonitoringRoute: Hashable, Sendable {
     case oneCheck(HealthCheck, of: HealthProbe)
     /// The state of the process, in the format of Go's `expvar` package.
     case variables
+    /// Go's profiles, which Martlet cannot provide.
+    case profiles
     case metrics
 }
 
@@ -16,7 +18,10 @@ package enum MonitoringRoute: Hashable, Sendable {
 /// `server/etcdserver/api/etcdhttp/`).
 package enum MonitoringRoutes {
     /// The routes of the client port.
-    package static let all = HTTPRouteTable(entries + [.init("/version", .version), .init("/debug/vars", .variables)])
+    package static let all = HTTPRouteTable(
+        entries + [
+            .init("/version", .version), .init("/debug/vars", .variables), .init("/debug/pprof/", .profiles, .any),
+        ])
 
     /// The routes of the metrics port (`--listen-metrics-urls`).
     package static let probes = HTTPRouteTable(entries)
