@@ -47,7 +47,8 @@ import Testing
     private func response(to request: RangeRequest, from member: TestMember) throws -> [Bytes] {
         let token = member.token()
         member.node.reads.range(request, token)
-        while !member.hasResponse(token) { member.pump() }
+        member.pump()
+        while !member.readJobs.isEmpty { member.runReader() }
         return [try #require(try member.reply(to: token)?.get()).body]
     }
 

@@ -38,19 +38,7 @@ extension MVCCStore {
     /// - Throws: `Compacted`.
     package func step(_ cursor: inout RangeCursor, budget: RangeBudget) throws(MVCCError) -> Bool {
         guard cursor.revision >= compactedRevision else { throw .etcd(.compacted) }
-        var budget = RemainingBudget(budget, bodyByteCount: cursor.body.count)
-        switch cursor.phase {
-        case .streaming: try stream(&cursor, &budget)
-        case .gathering: try gather(&cursor, &budget)
-        case .emitting: try emit(&cursor, &budget)
-        case .done: return true
-        }
-        // Emits in the same slice if the budget allows it, so that a short sorted range needs only one slice.
-        if case .emitting = cursor.phase, !budget.isSpent(bodyByteCount: cursor.body.count) {
-            try emit(&cursor, &budget)
-        }
-        if case .done = cursor.phase { return true }
-        return false
+        return try advance(&cursor, budget: budget)
     }
 
     /// Executes a complete range read within a transaction.
@@ -60,148 +48,13 @@ extension MVCCStore {
         return cursor.response
     }
 
-    // MARK: Slices
-
-    private func stream(_ cursor: inout RangeCursor, _ budget: inout RemainingBudget) throws(MVCCError) {
-        if cursor.request.countOnly, cursor.totalCount != nil { return cursor.finish() }
-        let upper = cursor.upper
-        var isAtEnd = true
-        try index.visit(from: cursor.position, to: upper) { (leaf, position) throws(MVCCError) in
-            if budget.isSpent(bodyByteCount: cursor.body.count) {
-                cursor.position = leaf.keys[position]
-                isAtEnd = false
-                return false
-            }
-            budget.countKey()
-            guard let change = leaf.entries[position].live(at: cursor.revision) else { return true }
-            cursor.passedCount += 1
-            if cursor.request.countOnly || (cursor.isFull && !cursor.hasFilter) { return cursor.totalCount == nil }
-            if cursor.hasFilter, !(try admits(cursor, change, leaf.entries[position], &budget)) { return true }
-            cursor.matchedCount += 1
-            if cursor.isFull { return cursor.totalCount == nil }
-            try append(change, to: &cursor, &budget)
-            return !(cursor.isFull && !cursor.hasFilter && cursor.totalCount != nil)
-        }
-        guard isAtEnd else { return }
-        // Without filters, every key of the range matches, even if this read did not visit it.
-        if !cursor.hasFilter { cursor.matchedCount = cursor.totalCount ?? cursor.passedCount }
-        cursor.finish()
+    /// Continues a range on a snapshot of the records and the index. Release the result with `release`.
+    ///
+    /// - Precondition: There was no compaction since the last slice.
+    package func pin(_ cursor: consuming RangeCursor) -> PinnedRange {
+        assertAlways(cursor.revision >= compactedRevision, "a pinned range can read its revision")
+        return PinnedRange(cursor, index: index, records: store.openRecordReader(), settings: settings)
     }
 
-    private func gather(_ cursor: inout RangeCursor, _ budget: inout RemainingBudget) throws(MVCCError) {
-        guard let order = cursor.order else { unreachable("only sorted ranges collect candidates") }
-        var batch: [RangeCandidate] = []
-        var batchByteCount = 0
-        var isAtEnd = true
-        try index.visit(from: cursor.position, to: cursor.upper) { (leaf, position) throws(MVCCError) in
-            if budget.isSpent(bodyByteCount: cursor.body.count + batchByteCount) {
-                cursor.position = leaf.keys[position]
-                isAtEnd = false
-                return false
-            }
-            budget.countKey()
-            guard let change = leaf.entries[position].live(at: cursor.revision) else { return true }
-            cursor.passedCount += 1
-            if cursor.matchedCount >= cursor.fetchCount { return cursor.totalCount == nil }
-            if cursor.hasFilter, !(try admits(cursor, change, leaf.entries[position], &budget)) { return true }
-            let ordinal = cursor.candidates.count + batch.count
-            let candidate = try candidate(change, leaf.entries[position], ordinal: ordinal, order, &budget)
-            batchByteCount += candidate.record.count
-            batch.append(candidate)
-            cursor.matchedCount += 1
-            return !(cursor.matchedCount >= cursor.fetchCount && cursor.totalCount != nil)
-        }
-        cursor.candidates.add(batch, order: order)
-        guard isAtEnd else { return }
-        cursor.candidates.beginMerge(order: order)
-        cursor.phase = .emitting
-    }
-
-    private func emit(_ cursor: inout RangeCursor, _ budget: inout RemainingBudget) throws(MVCCError) {
-        guard let order = cursor.order else { unreachable("only sorted ranges collect candidates") }
-        while !cursor.isFull {
-            if budget.isSpent(bodyByteCount: cursor.body.count) { return }
-            guard let candidate = cursor.candidates.take(order: order) else { break }
-            if candidate.record.isEmpty {
-                let change = KeyChange(candidate.revision, isTombstone: false, hasLease: false)
-                try append(change, to: &cursor, &budget)
-            } else {
-                if !(unsafe cursor.append(candidate.record.span.bytes, keepsLease: settings.keysOnlyIncludesLease)) {
-                    throw .store(.corrupt("a record is not a KeyValue"))
-                }
-            }
-        }
-        cursor.candidates = SortedRuns()
-        cursor.finish()
-    }
-
-    // MARK: Records
-
-    /// Returns the create revision and the version of a key as of `change`. The index has them only for the newest
-    /// change; for older changes, this reads the record.
-    private func numbers(
-        _ change: KeyChange, _ entry: IndexEntry, _ budget: inout RemainingBudget
-    ) throws(MVCCError) -> (createRevision: Int64, version: Int64) {
-        if change == entry.newest { return (entry.createRevision, entry.version) }
-        budget.readRecord()
-        let stored = try fields(change)
-        return (stored.createRevision, stored.version)
-    }
-
-    private func admits(
-        _ cursor: borrowing RangeCursor, _ change: KeyChange, _ entry: IndexEntry, _ budget: inout RemainingBudget
-    ) throws(MVCCError) -> Bool {
-        let create = cursor.hasCreateFilter ? try numbers(change, entry, &budget).createRevision : 0
-        return cursor.admits(modRevision: change.main, createRevision: create)
-    }
-
-    private func candidate(
-        _ change: KeyChange, _ entry: IndexEntry, ordinal: Int, _ order: RangeOrder, _ budget: inout RemainingBudget
-    ) throws(MVCCError) -> RangeCandidate {
-        var candidate = RangeCandidate(revision: change.revision, ordinal: ordinal, number: 0)
-        switch order.target {
-        case .version: candidate.number = try numbers(change, entry, &budget).version
-        case .create: candidate.number = try numbers(change, entry, &budget).createRevision
-        case .mod: candidate.number = change.main
-        case .value:
-            budget.readRecord()
-            candidate.record = try record(change)
-            candidate.value = try Self.parse(candidate.record).value
-        default: candidate.number = Int64(ordinal)
-        }
-        return candidate
-    }
-
-    private func append(
-        _ change: KeyChange, to cursor: inout RangeCursor, _ budget: inout RemainingBudget
-    ) throws(MVCCError) {
-        budget.readRecord()
-        budget.addRecord()
-        let keepsLease = settings.keysOnlyIncludesLease
-        guard try withRecord(change, { cursor.append($0, keepsLease: keepsLease) }) else {
-            throw .store(.corrupt("the record of revision \(change.revision) is not a KeyValue"))
-        }
-    }
-}
-
-/// The remaining budget of one slice.
-struct RemainingBudget {
-    private var keyCount: Int
-    private var recordCount: Int
-    private let greatestBodyByteCount: Int
-
-    init(_ budget: RangeBudget, bodyByteCount: Int) {
-        keyCount = budget.keyCount
-        recordCount = budget.recordCount
-        greatestBodyByteCount =
-            bodyByteCount.addingReportingOverflow(budget.byteCount).overflow
-            ? .max : bodyByteCount + budget.byteCount
-    }
-
-    func isSpent(bodyByteCount: Int) -> Bool {
-        keyCount <= 0 || recordCount <= 0 || bodyByteCount >= greatestBodyByteCount
-    }
-    mutating func countKey() { keyCount -= 1 }
-    mutating func addRecord() { recordCount -= 1 }
-    mutating func readRecord() { keyCount -= RangeBudget.keysPerRecord }
+    package func release(_ range: PinnedRange) { store.release(range.records) }
 }

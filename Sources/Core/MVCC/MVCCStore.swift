@@ -10,7 +10,7 @@ package import Store
 ///
 /// Only the event loop uses this object. Only the applier writes, one log entry at a time. The result of a write
 /// depends only on the request, the records and the existing leases, so that all members compute the same state.
-package final class MVCCStore {
+package final class MVCCStore: RangeSource {
     let store: Store
     /// Settings for responses. They do not affect the stored data.
     package var settings: MVCCSettings
@@ -54,16 +54,8 @@ package final class MVCCStore {
     /// Number of live keys.
     package var keyCount: Int { index.liveCount }
 
-    /// Calls `visit` with the stored bytes of an indexed record, without copying them.
-    func withRecord<Result>(_ change: KeyChange, _ visit: (RawSpan) -> Result) throws(MVCCError) -> Result {
-        do throws(StoreError) {
-            guard let result = try store.withValue(.key, key: change.bucketKey, visit) else {
-                throw .corrupt("the record of revision \(change.revision) is missing")
-            }
-            return result
-        } catch {
-            throw .store(error)
-        }
+    func withValue<Result>(bucketKey: Bytes, _ visit: (RawSpan) -> Result) throws(StoreError) -> Result? {
+        try store.withValue(.key, key: bucketKey, visit)
     }
 
     /// Returns a copy of the stored bytes of an indexed record.
@@ -76,14 +68,6 @@ package final class MVCCStore {
         } catch {
             throw .store(error)
         }
-    }
-
-    /// Returns the field positions and numbers of an indexed record.
-    func fields(_ change: KeyChange) throws(MVCCError) -> StoredKeyValue {
-        guard let fields = try withRecord(change, { StoredKeyValue($0) }) else {
-            throw .store(.corrupt("the record of revision \(change.revision) is not a KeyValue"))
-        }
-        return fields
     }
 
     /// Returns the field positions and numbers of a record.

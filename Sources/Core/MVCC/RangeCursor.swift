@@ -2,7 +2,7 @@ package import EtcdMessages
 package import Primitives
 
 /// A range read in progress. It advances in slices, and other events are handled between them. Later writes do not
-/// change the response. A compaction past the revision ends the read with `Compacted`.
+/// change the response. A compaction past the revision ends the read with `Compacted`, unless it is pinned.
 ///
 /// Noncopyable because it owns the response: with a second reference, each slice would copy the whole buffer.
 package struct RangeCursor: ~Copyable, Sendable {
@@ -107,7 +107,7 @@ package struct RangeCursor: ~Copyable, Sendable {
 
     /// Reserves memory for the rest of the response, estimated from the number of keys and the size of the records so
     /// far. Growing the buffer in small steps would copy a large response several times.
-    package mutating func reserveRemainingBytes() {
+    mutating func reserveRemainingBytes() {
         // A slice may exceed its budget by one record.
         let hasRoomForSlice = body.capacity - body.count > 2 * RangeBudget.slice.byteCount
         guard !hasRoomForSlice, let totalCount, emittedCount > 0, emittedCount < totalCount else { return }

@@ -163,6 +163,7 @@ package final class Node {
             defragmentation.committed()
             snapshotRecords.writeIfNeeded()
             replaceStoreIfPossible()
+        case .rangeRead(let job, let error): reads.rangeRead(job, error)
         case .hashed(let job, let result, _):
             reads.hashed(job)
             if job.token == CorruptionChecks.token {

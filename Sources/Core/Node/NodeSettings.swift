@@ -1,4 +1,5 @@
 package import Auth
+package import MVCC
 package import Primitives
 package import Watch
 package import WriteAheadLog
@@ -60,6 +61,8 @@ package struct NodeSettings: Sendable {
     package var compactionBatchCount = 1000
     /// Length of these pauses, in nanoseconds (`--experimental-compaction-sleep-interval`).
     package var compactionPauseNanoseconds: UInt64 = 10_000_000
+    /// The part of a range that the loop thread reads. Another thread reads the rest.
+    package var rangeSlice = RangeBudget.slice
     /// Settings of watches. The size at which messages are fragmented is derived from `maxRequestByteCount`.
     package var watches = WatchSettings()
     /// `--auto-compaction-mode`.

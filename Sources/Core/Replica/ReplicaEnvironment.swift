@@ -12,7 +12,7 @@ package protocol ReplicaEnvironment: AnyObject {
     func run(_ job: LogJob)
     /// Commits changes to the backend.
     func run(_ job: CommitJob)
-    /// Reads from an immutable view of the store.
+    /// Reads from an immutable view of the store. Ranges may overtake other reads.
     func run(_ job: ReadJob)
     /// Hashes a password, with secure random numbers.
     func run(_ job: PasswordJob)

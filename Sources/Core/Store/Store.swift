@@ -17,8 +17,8 @@ package final class Store {
     /// Replaced stores whose views are still in use.
     var predecessors: [Store] = []
 
-    /// The current contents. Invariant: `tables` is never empty, its first element is the memory table, and no view
-    /// shares the memory table.
+    /// The current contents. Invariant: `tables` is never empty, its first element is the memory table, and only
+    /// a `RecordReader` shares the memory table.
     private var live: StoreView
     /// Reader of the `key` bucket, which is read most often, in the file state of `live`.
     private var keyReader: BucketReader
@@ -159,15 +159,7 @@ package final class Store {
         _ bucket: Bucket, key: Bytes, _ visit: (RawSpan) -> Result
     ) throws(StoreError) -> Result? {
         guard bucket == .key else { return try live.withValue(bucket, key: key, visit) }
-        if let change = live.change(bucket, of: key) {
-            guard let value = change else { return nil }
-            return unsafe visit(value.span.bytes)
-        }
-        do throws(BoltError) {
-            return unsafe try keyReader.withValue(key: key.span.bytes, visit)
-        } catch {
-            throw StoreError(error)
-        }
+        return try live.withRecord(key: key, keyReader, visit)
     }
 
     /// Visits the records of a bucket in key order until `visit` returns false. The spans are valid only during the
@@ -184,6 +176,16 @@ package final class Store {
         freeze()
         return StoreView(tables: Array(live.tables.dropFirst()), base: file.pin())
     }
+
+    /// Returns a reader of the current `key` bucket for another thread. Release it with `release`.
+    ///
+    /// It shares the memory table, because a freeze for each reader would cause additional commits. The next write
+    /// copies the table's list of chunks and one chunk.
+    package func openRecordReader() -> RecordReader {
+        RecordReader(StoreView(tables: live.tables, base: file.pin()))
+    }
+
+    package func release(_ reader: RecordReader) { release(reader.view) }
 
     /// Returns a view of the last commit, without uncommitted changes. Snapshot records use it, because their index
     /// must match the file (ordering rule 11). Release the view with `release`.

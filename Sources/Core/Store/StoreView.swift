@@ -49,6 +49,24 @@ package struct StoreView: Sendable {
         }
     }
 
+    /// Like `withValue` for the `key` bucket, but faster for nearby keys.
+    ///
+    /// - Parameter reader: a reader of this bucket in `base`.
+    @inline(__always)
+    func withRecord<Result>(
+        key: Bytes, _ reader: BucketReader, _ visit: (RawSpan) -> Result
+    ) throws(StoreError) -> Result? {
+        if let change = change(.key, of: key) {
+            guard let value = change else { return nil }
+            return unsafe visit(value.span.bytes)
+        }
+        do throws(BoltError) {
+            return unsafe try reader.withValue(key: key.span.bytes, visit)
+        } catch {
+            throw StoreError(error)
+        }
+    }
+
     /// Returns the big-endian number stored under `key`; 0 if there is none.
     package func number(_ bucket: Bucket, key: Bytes) throws(StoreError) -> UInt64 {
         guard let value = try value(bucket, key: key) else { return 0 }

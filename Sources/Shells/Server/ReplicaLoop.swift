@@ -40,6 +40,8 @@ final class ReplicaLoop {
     private let logThread: LogThread
     private let storeThread: Worker<CommitJob>
     private let readThread: Worker<ReadJob>
+    /// Ranges have their own thread, because a hash can take many seconds.
+    private let rangeThread: Worker<ReadJob>
     private let passwordThread: Worker<PasswordJob>
     private let installThread: Worker<InstallJob>
     /// The reason for an unexpected stop; nil if there is none.
@@ -102,6 +104,7 @@ final class ReplicaLoop {
         readThread = Worker(name: "reader") {
             { job, _ in mailbox.put(.completed(job.run { clock.monotonicNanoseconds() })) }
         }
+        rangeThread = Worker(name: "ranges") { { job, _ in mailbox.put(.completed(job.run())) } }
         passwordThread = Worker(name: "passwords") {
             { job, _ in
                 var entropy = RealEntropy()
@@ -125,6 +128,7 @@ final class ReplicaLoop {
         logThread.stop()
         storeThread.stop()
         readThread.stop()
+        rangeThread.stop()
         passwordThread.stop()
         installThread.stop()
         if let failure {
@@ -228,7 +232,7 @@ final class ReplicaLoop {
 extension ReplicaLoop: ReplicaEnvironment {
     func run(_ job: LogJob) { logThread.submit(job) }
     func run(_ job: CommitJob) { storeThread.submit(job) }
-    func run(_ job: ReadJob) { readThread.submit(job) }
+    func run(_ job: ReadJob) { if case .range = job { rangeThread.submit(job) } else { readThread.submit(job) } }
     func run(_ job: PasswordJob) { passwordThread.submit(job) }
     func run(_ job: InstallJob) { installThread.submit(job) }
     func send(_ messages: [RaftMessage]) { peers.send(messages) }

@@ -1,5 +1,6 @@
 package import BoltStore
 package import EtcdMessages
+package import MVCC
 package import Primitives
 
 /// The result of a job, for `Node.complete`. Large contents are stored indirectly.
@@ -10,6 +11,8 @@ package enum JobResult: Sendable {
     indirect case snapshotRecorded(SnapshotTiming)
     /// Changes are committed to the backend.
     indirect case committed(BoltCommitter.Outcome, CommitTiming)
+    /// Slices of a range were read, or have failed with this error.
+    indirect case rangeRead(RangeJob, MVCCError?)
     /// A hash was computed, in this time in nanoseconds.
     indirect case hashed(HashJob, Result<EncodedResponse, EtcdError>, nanoseconds: UInt64)
     /// A chunk of a client's snapshot was read.

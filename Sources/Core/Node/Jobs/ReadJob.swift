@@ -6,6 +6,7 @@ internal import Store
 
 /// A read from an immutable view of the store that takes too long for the loop thread.
 package enum ReadJob: Sendable {
+    case range(RangeJob)
     case hash(HashJob)
     case snapshot(SnapshotRead)
 
@@ -14,11 +15,39 @@ package enum ReadJob: Sendable {
     /// - Parameter stopwatch: Returns nanoseconds since an arbitrary start.
     package func run(stopwatch: () -> UInt64 = { 0 }) -> JobResult {
         switch self {
+        case .range(let job): return .rangeRead(job, job.run())
         case .hash(let job):
             let start = stopwatch()
             let result = job.run()
             return .hashed(job, result, nanoseconds: stopwatch() &- start)
         case .snapshot(let read): return .snapshotRead(read.token, read.run())
+        }
+    }
+}
+
+/// The next slices of a long range.
+package struct RangeJob: Sendable {
+    /// Number of slices per job: few enough that other ranges wait only milliseconds, and enough for a typical page of a
+    /// Kubernetes list.
+    private static let sliceCount = 16
+
+    let token: RequestToken
+    let range: PinnedRange
+    let slice: RangeBudget
+    /// Start time of the range, by the stopwatch of `NodeMeasurements`.
+    let start: UInt64
+    /// True if the range needs more than one job.
+    var isLarge = false
+
+    /// Reads the slices. Returns nil unless the range has failed.
+    fileprivate func run() -> MVCCError? {
+        do throws(MVCCError) {
+            for _ in 0..<Self.sliceCount {
+                if try range.step(budget: slice) { break }
+            }
+            return nil
+        } catch {
+            return error
         }
     }
 }

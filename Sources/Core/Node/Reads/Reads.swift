@@ -1,5 +1,6 @@
 internal import Apply
 package import Auth
+internal import DequeModule
 package import EtcdMessages
 internal import MVCC
 internal import Membership
@@ -10,25 +11,17 @@ internal import Store
 /// Serves reads. Linearizable reads wait for Raft's read index, which needs no messages if this is the only member
 /// (etcd v3.6 `server/etcdserver/read/read.go`).
 package final class Reads: Component {
-    /// A range read that needs more than one slice.
-    private final class ActiveRange {
-        let token: RequestToken
-        var cursor: RangeCursor
-        /// Start time by the stopwatch of `NodeMeasurements`.
-        let start: UInt64
-
-        init(token: RequestToken, cursor: consuming RangeCursor, start: UInt64) {
-            self.token = token
-            self.cursor = cursor
-            self.start = start
-        }
-    }
+    /// Maximum number of large ranges that are read at a time. More would not finish sooner, but each needs memory for
+    /// its response. With only one, all others would wait for the largest.
+    private static let maxLargeRangeCount = 4
 
     private let state: NodeState
     private let leadership: Leadership
     private var pending = PendingReads()
-    /// Ranges in progress, in the order of their last slices.
-    private var activeRanges: [ActiveRange] = []
+    /// Number of large ranges whose job is in progress.
+    private var largeRangeCount = 0
+    /// Large ranges that wait for their next job.
+    private var waitingRanges: Deque<RangeJob> = []
 
     init(_ state: NodeState, leadership: Leadership) {
         self.state = state
@@ -149,7 +142,7 @@ package final class Reads: Component {
         for readState in readStates { pending.received(readState.context, index: readState.index) }
     }
 
-    var nextDeadline: UInt64 { activeRanges.isEmpty ? pending.nextDeadline : 0 }
+    var nextDeadline: UInt64 { pending.nextDeadline }
 
     /// Rejects the reads that have timed out, and requests the read index again if there was no response in time. The
     /// request or the response may have been lost.
@@ -191,44 +184,44 @@ package final class Reads: Component {
 
     // MARK: Reading
 
-    /// Starts the reads whose entries are applied, and advances each range in progress by one slice, so that no range
-    /// delays other reads or writes.
-    func step() {
-        startReads()
-        guard !activeRanges.isEmpty else { return }
-        let ranges = activeRanges
-        activeRanges = []
-        for range in ranges {
-            do throws(MVCCError) {
-                if try state.mvcc.step(&range.cursor, budget: .slice) {
-                    finish(range.cursor, range.token, start: range.start)
-                } else {
-                    add(range)
-                }
-            } catch {
-                fail(range.token, error, start: range.start)
-            }
-        }
-    }
+    func step() { startReads() }
 
+    /// Reads the first slice of a range, which completes most ranges. Jobs read the rest.
     private func start(_ request: RangeRequest, from sender: Sender, _ token: RequestToken) {
         let start = state.measurements.stopwatch()
         do throws(MVCCError) {
             try check(.range(request), sender)
             var cursor = try state.mvcc.openRange(request)
-            if try state.mvcc.step(&cursor, budget: .slice) {
+            let slice = state.settings.rangeSlice
+            if try state.mvcc.step(&cursor, budget: slice) {
                 finish(cursor, token, start: start)
             } else {
-                add(ActiveRange(token: token, cursor: cursor, start: start))
+                let job = RangeJob(token: token, range: state.mvcc.pin(cursor), slice: slice, start: start)
+                state.emit(.read(.range(job)))
             }
         } catch {
             fail(token, error, start: start)
         }
     }
 
-    private func add(_ range: ActiveRange) {
-        range.cursor.reserveRemainingBytes()
-        activeRanges.append(range)
+    /// Responds to a range that has ended, or continues it.
+    func rangeRead(_ job: RangeJob, _ error: MVCCError?) {
+        if job.isLarge { largeRangeCount -= 1 }
+        if let error {
+            state.mvcc.release(job.range)
+            fail(job.token, error, start: job.start)
+        } else if job.range.cursor.isDone {
+            state.mvcc.release(job.range)
+            finish(job.range.cursor, job.token, start: job.start)
+        } else if job.isLarge {
+            waitingRanges.prepend(job)
+        } else {
+            waitingRanges.append(job)
+        }
+        guard largeRangeCount < Self.maxLargeRangeCount, var next = waitingRanges.popFirst() else { return }
+        next.isLarge = true
+        largeRangeCount += 1
+        state.emit(.read(.range(next)))
     }
 
     private func finish(_ cursor: borrowing RangeCursor, _ token: RequestToken, start: UInt64) {

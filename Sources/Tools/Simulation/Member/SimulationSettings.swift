@@ -1,4 +1,5 @@
 internal import Environment
+internal import MVCC
 internal import Node
 package import Watch
 internal import WriteAheadLog
@@ -24,6 +25,8 @@ package struct SimulationSettings: Equatable, Sendable {
     package var commitChangeCount = 30
     package var commitIntervalNanoseconds: UInt64 = 100_000_000
     package var compactionBatchCount = 5
+    /// Number of keys in a slice of a range. With a small number, jobs read even the short ranges of a simulation.
+    package var rangeSliceKeyCount = RangeBudget.slice.keyCount
     package var segmentByteCount = 64_000
     /// Number of log segments that are kept although they are no longer needed.
     package var keptSegmentCount = 5
@@ -83,6 +86,7 @@ package struct SimulationSettings: Equatable, Sendable {
         settings.snapshotEntryCount = snapshotEntryCount
         settings.commitChangeCount = commitChangeCount
         settings.commitIntervalNanoseconds = commitIntervalNanoseconds
+        settings.rangeSlice.keyCount = max(1, rangeSliceKeyCount)
         settings.compactionBatchCount = compactionBatchCount
         settings.logSettings.segmentByteCount = segmentByteCount
         settings.maxWALCount = keptSegmentCount

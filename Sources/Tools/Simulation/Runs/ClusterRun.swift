@@ -137,6 +137,7 @@ extension ClusterSettings: DrawnSettings {
             .init("snapshot-entries", \.member.snapshotEntryCount),
             .init("commit-changes", \.member.commitChangeCount),
             .init("commit-nanoseconds", \.member.commitIntervalNanoseconds),
+            .init("range-slice-keys", \.member.rangeSliceKeyCount),
             .init("compaction-batch", \.member.compactionBatchCount),
             .init("segment-bytes", \.member.segmentByteCount),
             .init("clock-offset-seconds", \.clockOffsetSeconds, smallest: 0),

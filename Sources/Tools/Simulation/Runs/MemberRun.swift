@@ -54,6 +54,7 @@ extension SimulationSettings: DrawnSettings {
             .init("snapshot-entries", \.snapshotEntryCount),
             .init("commit-changes", \.commitChangeCount),
             .init("commit-nanoseconds", \.commitIntervalNanoseconds),
+            .init("range-slice-keys", \.rangeSliceKeyCount),
             .init("compaction-batch", \.compactionBatchCount),
             .init("segment-bytes", \.segmentByteCount),
             .init("kept-segments", \.keptSegmentCount),

@@ -1,0 +1,77 @@
+import EtcdMessages
+import MVCC
+import Node
+import Primitives
+import Store
+import Testing
+
+/// Ranges that continue in jobs after their first slice.
+@Suite struct LongRangeTests {
+    private static let keyCount = 100
+
+    /// Returns a member that reads one key per slice. Half of its keys are in the file, and half in the memory table.
+    private func member() throws -> TestMember {
+        var settings = TestMember.settings
+        settings.rangeSlice.keyCount = 1
+        let member = try TestMember.ready(settings: settings)
+        for number in 0..<Self.keyCount {
+            if number == Self.keyCount / 2 { member.commit() }
+            member.put("key \(100 + number)", [UInt8(number)])
+        }
+        member.settle()
+        return member
+    }
+
+    private func list(_ member: TestMember, _ change: (inout RangeRequest) -> Void = { _ in }) -> RequestToken {
+        var request = RangeRequest()
+        request.key = [0]
+        request.rangeEnd = [0]
+        change(&request)
+        let token = member.token()
+        member.node.reads.range(request, token)
+        member.pump()
+        return token
+    }
+
+    @Test(arguments: [false, true]) func writesAndCompactionsDoNotAffectARange(isSorted: Bool) throws {
+        let member = try member()
+        let (revision, viewCount) = (member.node.mvcc.currentRevision, member.node.store.openViewCount)
+        let token = list(member) { if isSorted { ($0.sortTarget, $0.sortOrder) = (.value, .ascend) } }
+        let delayed = member.readJobs
+        member.readJobs = []
+        for _ in 0..<3 {
+            for number in 0..<2 * Self.keyCount { member.put("key \(100 + number)", [255]) }
+            member.commit()
+            _ = member.compact(member.node.mvcc.currentRevision)
+            member.commit()
+        }
+        #expect(member.node.mvcc.compactedRevision > revision && !member.hasResponse(token))
+        member.readJobs = delayed
+        member.settle()
+        #expect(try member.rangeResponse(to: token).kvs.map(\.value) == (0..<Self.keyCount).map { [UInt8($0)] })
+        #expect(try member.reply(to: token)?.get().revision == revision)
+        #expect(member.node.store.openViewCount == viewCount)
+    }
+
+    @Test func aRangeCausesNoCommitAndLetsTheLoopSleep() throws {
+        let member = try member()
+        let freezeCount = member.node.store.freezeCount
+        _ = list(member)
+        #expect(member.readJobs.count == 1 && member.node.store.freezeCount == freezeCount)
+        #expect(member.node.nanosecondsToNextWork(max: 1) == 1)
+    }
+
+    @Test func largeRangesWaitForEachOtherButPagesDoNot() throws {
+        let member = try member()
+        let large = (0..<10).map { _ in list(member) }
+        for _ in large { member.runReader() }
+        try #require(member.readJobs.count == 4)
+        let page = list(member) { $0.limit = 10 }
+        for _ in 0..<5 { member.runReader() }
+        #expect(try member.rangeResponse(to: page).kvs.count == 10)
+        #expect(!large.contains { member.hasResponse($0) })
+        member.settle()
+        #expect(member.replies.suffix(large.count).map(\.token) == large)
+        for token in large { #expect(try member.rangeResponse(to: token).kvs.count == Self.keyCount) }
+    }
+}
