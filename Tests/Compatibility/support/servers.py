@@ -1,5 +1,6 @@
 """Starts servers on free loopback ports and calls them. Also locates the programs of a real etcd."""
 import contextlib
+import ctypes
 import json
 import os
 import shutil
@@ -179,9 +180,10 @@ class Server:
 
     def cpu_seconds(self):
         """Returns the CPU time used by the process so far."""
-        with open(f"/proc/{self.process.pid}/stat", encoding="ascii") as stat:
-            fields = stat.read().rpartition(")")[2].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+        clock = ctypes.c_int()  # /proc counts only in steps of 10 ms
+        if error := ctypes.CDLL(None).clock_getcpuclockid(self.process.pid, ctypes.byref(clock)):
+            raise OSError(error, os.strerror(error))
+        return time.clock_gettime(clock.value)
 
     def close(self):
         if self.process and self.process.poll() is None:
