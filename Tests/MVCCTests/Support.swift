@@ -4,6 +4,7 @@ import EtcdMessages
 import Primitives
 import SimulatedPlatform
 import Store
+import Testing
 
 @testable import MVCC
 
@@ -80,6 +81,15 @@ final class Bench {
     func range(_ request: RangeRequest, budget: RangeBudget = .slice) throws -> RangeResponse {
         var cursor = try mvcc.openRange(request)
         while !(try mvcc.step(&cursor, budget: budget)) {}
+        if cursor.revision < cursor.headerRevision {
+            // A large store cannot always count the keys of a past revision in advance. The result must be the same.
+            let uncounted = mvcc.pin(
+                RangeCursor(request, revision: cursor.revision, headerRevision: cursor.headerRevision, totalCount: nil))
+            defer { mvcc.release(uncounted) }
+            while !(try uncounted.step(budget: budget)) {}
+            let (found, expected) = (uncounted.cursor.response, cursor.response)
+            #expect(found == expected)
+        }
         return try RangeResponse(response: cursor.response)
     }
 

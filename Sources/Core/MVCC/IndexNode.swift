@@ -24,6 +24,8 @@ final class IndexNode: @unchecked Sendable {
     var children: [IndexNode] = []
     /// The number of live keys below each child of a branch.
     var liveCounts: [Int] = []
+    /// A main revision after which no key in this subtree was created or deleted. The counts are valid from it on.
+    var stableSince: Int64 = 0
 
     init() {}
 
@@ -33,6 +35,7 @@ final class IndexNode: @unchecked Sendable {
         node.entries = entries
         node.children = children
         node.liveCounts = liveCounts
+        node.stableSince = stableSince
         return node
     }
 
@@ -81,6 +84,7 @@ final class IndexNode: @unchecked Sendable {
     /// - Returns: The new right sibling, and the separator between the two nodes.
     func split(isAppended: Bool) -> (separator: Bytes, right: IndexNode) {
         let right = IndexNode()
+        right.stableSince = stableSince
         if isLeaf {
             let index = isAppended ? count - 1 : count / 2
             right.keys = keys.split(at: index)
@@ -141,6 +145,7 @@ final class IndexNode: @unchecked Sendable {
         node.entries.append(contentsOf: right.entries)
         node.children.append(contentsOf: right.children)
         node.liveCounts.append(contentsOf: right.liveCounts)
+        node.stableSince = max(node.stableSince, right.stableSince)
         liveCounts[left] += liveCounts[left + 1]
         children.remove(at: left + 1)
         liveCounts.remove(at: left + 1)

@@ -37,6 +37,45 @@ struct KeyIndex: Sendable {
         return lower.precedes(upper) ? rank(upper) - rank(lower) : 0
     }
 
+    /// Returns the number of keys in a range that were live at a main revision. Visits only the nodes at the bounds, and
+    /// nodes whose keys were created or deleted since then.
+    ///
+    /// - Parameter budget: Maximum number of keys and children to examine.
+    /// - Returns: Nil if the budget is insufficient.
+    func liveCount(from lower: Bytes, to upper: Bytes?, at main: Int64, budget: Int) -> Int? {
+        if root.stableSince <= main { return liveCount(from: lower, to: upper) }
+        if let upper, !lower.precedes(upper) { return 0 }
+        var budget = budget
+        return Self.liveCount(root, from: lower, to: upper, at: main, &budget)
+    }
+
+    private static func liveCount(
+        _ node: IndexNode, from lower: Bytes?, to upper: Bytes?, at main: Int64, _ budget: inout Int
+    ) -> Int? {
+        budget -= node.count
+        guard budget >= 0 else { return nil }
+        if node.isLeaf {
+            let first = lower.map { node.keys.search($0).index } ?? 0
+            let end = upper.map { node.keys.search($0).index } ?? node.keys.count
+            return (first..<end).count { node.entries[$0].live(at: main) != nil }
+        }
+        let first = lower.map { node.childIndex(of: $0) } ?? 0
+        let last = upper.map { node.childIndex(of: $0) } ?? node.children.count - 1
+        var total = 0
+        for index in first...last {
+            let (child, lower, upper) = (
+                node.children[index], index == first ? lower : nil, index == last ? upper : nil
+            )
+            if lower == nil, upper == nil, child.stableSince <= main {
+                total += node.liveCounts[index]
+            } else {
+                guard let count = liveCount(child, from: lower, to: upper, at: main, &budget) else { return nil }
+                total += count
+            }
+        }
+        return total
+    }
+
     /// Returns the number of live keys that sort before `key`.
     private func rank(_ key: Bytes) -> Int {
         var node = root
@@ -97,6 +136,7 @@ struct KeyIndex: Sendable {
         root.keys.insert(separator, at: 0)
         root.children = [left, right]
         root.liveCounts = [left.liveCount, right.liveCount]
+        root.stableSince = left.stableSince
     }
 
     // MARK: Compacting
@@ -158,6 +198,7 @@ private struct Addition {
         if node.isLeaf { return applyToLeaf(node) }
         let index = node.childIndex(of: key)
         let (growth, split) = apply(to: node.uniqueChild(index))
+        if growth != 0 { noteGrowth(of: node) }
         guard let (separator, right) = split else {
             node.liveCounts[index] += growth
             return (growth, nil)
@@ -170,14 +211,18 @@ private struct Addition {
         return (growth, node.isOverfull ? node.split(isAppended: index + 2 == node.children.count) : nil)
     }
 
+    private func noteGrowth(of node: IndexNode) { node.stableSince = max(node.stableSince, change.main) }
+
     private func applyToLeaf(_ node: IndexNode) -> (growth: Int, split: (separator: Bytes, right: IndexNode)?) {
         let (index, isFound) = node.keys.search(key)
         let livesAfter = change.isTombstone ? 0 : 1
         if isFound {
             let livesBefore = node.entries[index].isLive ? 1 : 0
             node.entries[index].append(change, createRevision: createRevision, version: version)
+            if livesAfter != livesBefore { noteGrowth(of: node) }
             return (livesAfter - livesBefore, nil)
         }
+        noteGrowth(of: node)
         node.keys.insert(key, at: index)
         node.entries.insert(
             IndexEntry(restoring: change, createRevision: createRevision, version: version), at: index)

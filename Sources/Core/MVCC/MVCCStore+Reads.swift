@@ -4,6 +4,10 @@ internal import Store
 
 /// Range reads (etcd v3.6 `server/etcdserver/txn/range.go`, `server/storage/mvcc/kvstore_txn.go`).
 extension MVCCStore {
+    /// Maximum number of index entries to examine for the count of a range at a past revision, which takes about as long
+    /// as a slice. Beyond it, the read counts the keys in its slices.
+    private static let countBudget = 32 * 1024
+
     /// Starts a range read at the requested revision, or at the current one if the request has none.
     ///
     /// - Throws: `FutureRev` or `Compacted`.
@@ -22,9 +26,10 @@ extension MVCCStore {
         guard revision >= compactedRevision else { throw .etcd(.compacted) }
         var totalCount: Int64?
         // A single key needs no separate count: the read itself counts it.
-        if revision == current, !request.rangeEnd.isEmpty {
+        if !request.rangeEnd.isEmpty {
             let range = KeyRange(request)
-            totalCount = Int64(index.liveCount(from: range.lower, to: range.upper))
+            totalCount = index.liveCount(from: range.lower, to: range.upper, at: revision, budget: Self.countBudget).map
+            { Int64($0) }
         }
         return RangeCursor(request, revision: revision, headerRevision: current, totalCount: totalCount)
     }

@@ -113,6 +113,7 @@ struct KeyIndexLoader {
         }
         leaf.keys.insert(key, at: leaf.keys.count)
         leaf.entries.append(entry)
+        leaf.stableSince = max(leaf.stableSince, entry.newest.main)
     }
 
     /// Returns the index of all added entries.
@@ -163,6 +164,7 @@ struct KeyIndexLoader {
         } else {
             above.append(branch)
         }
+        for branch in above { branch.stableSince = branch.children.reduce(0) { max($0, $1.stableSince) } }
         return (above, separatorsAbove)
     }
 }
