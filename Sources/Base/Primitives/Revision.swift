@@ -32,15 +32,15 @@ extension Revision {
 
     /// Returns the key of this revision's record in the `key` bucket.
     package func bucketKey(isTombstone: Bool = false) -> Bytes {
-        unsafe Bytes(unsafeUninitializedCapacity: Self.tombstoneKeyByteCount) { buffer, count in
-            for byte in 0..<8 {
-                let shift = UInt64(56 - 8 * byte)
-                unsafe buffer[byte] = UInt8(truncatingIfNeeded: UInt64(bitPattern: main) >> shift)
-                unsafe buffer[9 + byte] = UInt8(truncatingIfNeeded: UInt64(bitPattern: sub) >> shift)
-            }
+        // In Swift 6.3, `init(repeating:count:)` and `init(unsafeUninitializedCapacity:)` look up the array's type at run
+        // time. Copying from the stack is faster.
+        unsafe withUnsafeTemporaryAllocation(byteCount: Self.tombstoneKeyByteCount, alignment: 8) { buffer in
+            unsafe buffer.storeBytes(of: main.bigEndian, as: Int64.self)
             unsafe buffer[8] = Self.separator
+            unsafe buffer.storeBytes(of: sub.bigEndian, toByteOffset: 9, as: Int64.self)
             unsafe buffer[17] = Self.tombstoneMark
-            count = isTombstone ? Self.tombstoneKeyByteCount : Self.keyByteCount
+            let count = isTombstone ? Self.tombstoneKeyByteCount : Self.keyByteCount
+            return unsafe Bytes(UnsafeRawBufferPointer(rebasing: buffer[..<count]))
         }
     }
 

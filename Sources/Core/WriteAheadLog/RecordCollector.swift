@@ -9,6 +9,7 @@ internal import Primitives
 struct RecordCollector {
     private let start: WALSnapshot
     private let retention: EntryRetention
+    private let decoder = MessageDecoder()
     private var metadata: WALMetadata?
     private var encodedMetadata: Bytes = []
     private var hardState = HardState()
@@ -62,7 +63,7 @@ struct RecordCollector {
 
     private func decode<Message: EtcdMessage>(_ data: Bytes) throws(RecordError) -> Message {
         do throws(MessageError) {
-            return try Message(decoding: data)
+            return try unsafe decoder.decode(Message.self, data.span.bytes)
         } catch {
             throw RecordError(problem: "not a \(Message.self): \(error)")
         }

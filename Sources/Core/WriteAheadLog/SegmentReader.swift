@@ -32,6 +32,7 @@ struct SegmentReader {
     private var frameByteCount = 0
     private var window: Bytes = []
     private var windowOffset = 0
+    private let decoder = MessageDecoder()
 
     /// Minimum number of bytes per read. A larger frame is read at once.
     static let windowByteCount = 1 << 20
@@ -114,7 +115,7 @@ struct SegmentReader {
         let start = position + FrameLength.byteCount
         try load(start..<start + length.recordByteCount)
         let range = start - windowOffset..<start - windowOffset + length.recordByteCount
-        return unsafe try? WALRecord(decoding: window.span.bytes.extracting(range))
+        return unsafe try? decoder.decode(WALRecord.self, window.span.bytes.extracting(range))
     }
 
     /// Returns the eight bytes at a position within the file.
