@@ -61,6 +61,12 @@ import Testing
         #expect(member.node.nanosecondsToNextWork(max: 1) == 1)
     }
 
+    @Test func twoSlicesNeedNoJob() throws {
+        let member = try member()
+        #expect(member.hasResponse(list(member) { $0.limit = 2 }))
+        #expect(!member.hasResponse(list(member) { $0.limit = 3 }))
+    }
+
     @Test func largeRangesWaitForEachOtherButPagesDoNot() throws {
         let member = try member()
         let large = (0..<10).map { _ in list(member) }

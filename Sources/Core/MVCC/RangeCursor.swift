@@ -105,14 +105,19 @@ package struct RangeCursor: ~Copyable, Sendable {
         return true
     }
 
+    /// Number of records in the complete response, unless filters remove some; nil if the keys are not counted yet.
+    private var maxRecordCount: Int64? { totalCount.map { request.limit > 0 ? min(request.limit, $0) : $0 } }
+
+    /// True if the response is known to have at least half of its records.
+    package var isHalfDone: Bool { 2 * emittedCount >= maxRecordCount ?? .max }
+
     /// Reserves memory for the rest of the response, estimated from the number of keys and the size of the records so
     /// far. Growing the buffer in small steps would copy a large response several times.
     mutating func reserveRemainingBytes() {
         // A slice may exceed its budget by one record.
         let hasRoomForSlice = body.capacity - body.count > 2 * RangeBudget.slice.byteCount
-        guard !hasRoomForSlice, let totalCount, emittedCount > 0, emittedCount < totalCount else { return }
-        let recordCount = request.limit > 0 ? min(request.limit, totalCount) : totalCount
-        let expectedByteCount = body.count / Int(emittedCount) * Int(recordCount)
+        guard !hasRoomForSlice, let maxRecordCount, emittedCount > 0, emittedCount < maxRecordCount else { return }
+        let expectedByteCount = body.count / Int(emittedCount) * Int(maxRecordCount)
         // Later records may be much shorter. Memory that is reserved but never written costs only address space.
         let byteCount = min(expectedByteCount + expectedByteCount / 8, body.count * Self.maxGrowthFactor)
         if byteCount > body.capacity { body.reserveCapacity(byteCount) }

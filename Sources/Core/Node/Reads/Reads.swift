@@ -193,7 +193,10 @@ package final class Reads: Component {
             try check(.range(request), sender)
             var cursor = try state.mvcc.openRange(request)
             let slice = state.settings.rangeSlice
-            if try state.mvcc.step(&cursor, budget: slice) {
+            var isDone = try state.mvcc.step(&cursor, budget: slice)
+            // A job would cost more than it saves if one more slice is sufficient.
+            if !isDone, cursor.isHalfDone { isDone = try state.mvcc.step(&cursor, budget: slice) }
+            if isDone {
                 finish(cursor, token, start: start)
             } else {
                 let job = RangeJob(token: token, range: state.mvcc.pin(cursor), slice: slice, start: start)
