@@ -33,7 +33,8 @@ class Caller:
         path = "/etcdserverpb." + method
         request, response = SCHEMA.methods[path][:2]
         code, text, data = self.client.unary(path, encode(request, fields), timeout=10)
-        if code in (1, 4, 14) or (code == 2 and "context" in text):
+        # As in etcd, a leader drops proposals while it transfers its leadership.
+        if code in (1, 4, 14) or (code == 2 and ("context" in text or text == "raft proposal dropped")):
             raise Unavailable(text)
         if code:
             raise Rejected(f"{method}: {code} {text}")

@@ -18,6 +18,7 @@ import datetime
 import itertools
 import os
 import signal
+import statistics
 import subprocess
 import sys
 import time
@@ -110,7 +111,9 @@ class Soak:
         code = member.process.wait(30)
         if kind == signal.SIGTERM and code not in (0, -signal.SIGTERM):
             self.tally.fail(f"SIGTERM: exit code {code}: {member.log_tail()}")
+        stopped = time.monotonic()
         member.start()
+        note(f"{kind.name} for the {'leader' if as_leader else 'member'} {member.name}: stopped in {stopped - began:.1f} s, ready {time.monotonic() - stopped:.1f} s later")
         self.restarts += 1
         self.longest_restart = max(self.longest_restart, time.monotonic() - began)
 
@@ -142,12 +145,17 @@ class Soak:
 
 def check_results(soak: Soak) -> dict:
     counts, restarts = soak.tally.counts, soak.restarts
-    life = soak.sampler.last_life(min(60, soak.seconds * 0.1))
+    # The last member of a cluster receives more clients until each of the others has been restarted.
+    others = len(soak.cluster.members) - 1
+    life = soak.sampler.last_life(min(60, soak.seconds * 0.1) + min(others * soak.restart_every, soak.seconds / 2))
+    minutes = [life[start:start + 60] for start in range(0, len(life), 60)]
+    note("MiB in each minute: " + " ".join(f"{statistics.median(sample.anonymous for sample in minute) / 2**20:.0f}" for minute in minutes))
     span = life[-1].seconds - life[0].seconds
     memory = [(sample.seconds, sample.anonymous) for sample in life]
     mean = sum(value for _, value in memory) / len(memory)
     growth = slope(memory) * span
-    descriptors = [sample.descriptors for sample in life]
+    # The connections to another member are closed for a moment when it is restarted.
+    descriptors = [max(sample.descriptors for sample in minute) for minute in minutes] if others else [sample.descriptors for sample in life]
     check(f"no missing, repeated or incorrect event among {counts.get('events', 0)} events", not soak.tally.errors, "\n       ".join(soak.tally.errors[:6]))
     check(f"each cache equals the store at {counts.get('bookmarks compared', 0)} bookmarks and at the end",
           counts.get("caches equal at the end") == len(RESOURCES) and counts.get("bookmarks compared", 0) > soak.seconds / 5, counts)
@@ -155,7 +163,7 @@ def check_results(soak: Soak) -> dict:
           counts.get("caches filled by a list") == len(RESOURCES) and (restarts or soak.restart_until <= soak.restart_every), counts)
     check(f"anonymous memory does not grow: {mean / 2**20:.0f} MiB, {growth / 2**20:+.1f} MiB in {span:.0f} s ({growth / 2**20 / max(span, 1) * 60:+.2f} MiB per minute)",
           growth <= max(MEMORY_SLACK, MEMORY_GROWTH * mean), f"from {memory[0][1] >> 20} to {memory[-1][1] >> 20} MiB")
-    check(f"the number of file descriptors does not grow: {min(descriptors)} to {max(descriptors)}", max(descriptors) - min(descriptors) <= DESCRIPTOR_SPREAD)
+    check(f"the number of file descriptors does not grow: {min(descriptors)} to {max(descriptors)}", max(descriptors) - min(descriptors) <= DESCRIPTOR_SPREAD, descriptors)
     check("all kinds of operations were performed", all(counts.get(name) for name in ("compactions", "leases granted", "successful transactions", "objects listed")), counts)
     for name, count in sorted(counts.items()):
         note(f"{count:9} {name}")
