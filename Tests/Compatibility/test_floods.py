@@ -1,7 +1,7 @@
 """Hostile clients attack a server while another client sends a put and a get every 100 ms. Under the same attack Martlet is compared with etcd 3.5.1: the
-slowest request may take at most twice as long, and the server's memory may not exceed etcd's.
+slowest request may take at most twice as long, and the server's memory may not exceed etcd's. Each attack runs with and without TLS.
 
-`ATTACK_SECONDS=10 Scripts/test-compatibility test_floods.py -rP` runs longer attacks on four connections, each with and without TLS."""
+`ATTACK_SECONDS=10 Scripts/test-compatibility test_floods.py -rP` runs longer attacks."""
 import os
 import subprocess
 import sys
@@ -99,7 +99,7 @@ def best_of(outcomes: Sequence[Outcome]) -> Outcome:
 
 
 CASES = [pytest.param(name, is_secure, id=f"{name}{' over TLS' if is_secure else ''}") for name, attack in ATTACKS.items()
-         for is_secure in ((True,) if attack.is_handshake else (False, True) if IS_LONG else (False,))]
+         for is_secure in ((True,) if attack.is_handshake else (False, True))]
 
 
 @pytest.mark.parametrize(("name", "is_secure"), CASES)
