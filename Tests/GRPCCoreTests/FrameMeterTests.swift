@@ -8,7 +8,7 @@ import Testing
     private static let millisecond: UInt64 = 1_000_000
 
     private let ping = HTTP2.ping
-    private let message = HTTP2.frame(type: 0, flags: 0, stream: 1, Bytes(repeating: 1, count: 1000))
+    private let message = HTTP2.frame(type: 0, flags: 0, stream: 1, [0] + Bytes(repeating: 1, count: 999))
 
     /// Limits of ten streams per turn, and of 100 frames without a request at once and 10 per second afterwards.
     private var limits: FrameLimits {
@@ -46,6 +46,16 @@ import Testing
         let rest = Bytes(input.dropFirst(10 * headers.count))
         #expect(admit(rest, to: &meter, turn: Self.millisecond) == 0)
         #expect(admit(rest, to: &meter, turn: 2 * Self.millisecond) == 10 * headers.count)
+    }
+
+    @Test(arguments: [false, true]) func aCompressedCallEndsATurn(isCompressed: Bool) {
+        var meter = openMeter()
+        let start =
+            HTTP2.headers(path: "/a", stream: 1)
+            + HTTP2.frame(type: 0, flags: 0, stream: 1, [isCompressed ? 1 : 0, 0, 0, 0, 3])
+        // The same byte has no meaning in the rest of a message.
+        let input = start + repeated(HTTP2.frame(type: 0, flags: 0, stream: 1, [1]), 3)
+        #expect(admit(input, to: &meter, turn: Self.millisecond) == (isCompressed ? start.count : input.count))
     }
 
     @Test func framesCanArriveInFragments() {

@@ -13,6 +13,8 @@ package struct FrameLimits: Sendable {
     package var resetNanoseconds = 50_000
     /// CPU time in nanoseconds for a PING. A PING after too many makes the core create and log several errors.
     package var pingNanoseconds = 100_000
+    /// CPU time in nanoseconds for a call with a compressed message. Most take less, but a few kilobytes can take ten times as long.
+    package var compressedCallNanoseconds = 250_000
     /// CPU time in nanoseconds to decode a byte of a header block.
     package var headerByteNanoseconds = 10
     /// Number of bytes of a header block that the core copies in a nanosecond. For each CONTINUATION frame it copies the unfinished

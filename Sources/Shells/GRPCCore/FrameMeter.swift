@@ -48,6 +48,8 @@ struct FrameMeter {
     /// The last opened stream; 0 if the client has ended it. Most clients send a whole request before they open another stream.
     private var lastStream: UInt32 = 0
     private var isInHeaderBlock = false
+    /// Whether the next byte begins the first message of a stream. It is 0 unless the message is compressed.
+    private var isAtMessageStart = false
     /// Start of the turn that `remainingNanoseconds` belongs to, in nanoseconds on CLOCK_MONOTONIC.
     private var turn: UInt64 = 0
     /// CPU time left in the current turn, in nanoseconds.
@@ -81,6 +83,8 @@ struct FrameMeter {
         var position = 0
         while position < bytes.count {
             if skippedByteCount > 0 {
+                if isAtMessageStart, bytes[position] != 0 { remainingNanoseconds -= limits.compressedCallNanoseconds }
+                isAtMessageStart = false
                 let count = min(skippedByteCount, bytes.count - position)
                 skippedByteCount -= count
                 position += count
@@ -136,6 +140,7 @@ struct FrameMeter {
             remainingNanoseconds -= limits.resetNanoseconds
             unstartedStreamCount = max(0, unstartedStreamCount - 1)
         case .data where byteCount > 0 || flags & Self.endStream != 0:
+            isAtMessageStart = byteCount > 0 && unstartedStreamCount > 0
             unstartedStreamCount = max(0, unstartedStreamCount - 1)
         case .windowUpdate: break
         case .ping:
