@@ -1,13 +1,14 @@
 """Hostile clients attack a server while another client sends a put and a get every 100 ms. Under the same attack Martlet is compared with etcd 3.5.1: the
 slowest request may take at most twice as long, and the server's memory may not exceed etcd's. Each attack runs with and without TLS.
 
-`ATTACK_SECONDS=10 Scripts/test-compatibility test_floods.py -rP` runs longer attacks."""
+An attack takes 1.5 s. If Martlet exceeds a limit, attacks of 10 s decide: etcd accepts only a part of the connections within a short one.
+`ATTACK_SECONDS=10 Scripts/test-compatibility test_floods.py -rP` runs only long attacks."""
 import os
 import subprocess
 import sys
 import tempfile
 import time
-from typing import Dict, Iterator, List, NamedTuple, Sequence, Tuple
+from typing import Dict, Iterator, List, NamedTuple, Tuple
 
 import pytest
 
@@ -18,13 +19,11 @@ from support.messages import encode
 from support.servers import ETCD, SERVER, Client, Server
 
 SECONDS = float(os.environ.get("ATTACK_SECONDS", "1.5"))
-IS_LONG = SECONDS > 5
+LONG_SECONDS = 10.0
 CONNECTIONS = 4
-TIMEOUT = 60 if IS_LONG else 5  # of a request in seconds; etcd fails to respond to some under attack
 AFTERWARDS = 0.5  # the server cleans up after the connections, which may block others as well
 INTERVAL = 0.1
 FLOOR_SECONDS = 0.1  # latencies below this depend on the machine's other load
-FLOOR_BYTES = 64 << 20  # of memory, which both servers may use
 REQUESTS: Dict[str, bytes] = {"/etcdserverpb.KV/Put": encode("etcdserverpb.PutRequest", {"key": b"k", "value": b"v"}),
                               "/etcdserverpb.KV/Range": encode("etcdserverpb.RangeRequest", {"key": b"k"})}
 
@@ -72,17 +71,18 @@ def prepare(client: Client, attack: Attack) -> Tuple[Tuple[str, str], ...]:
     return (("token", client.call("Auth/Authenticate", name=b"root", password=b"root")["token"].decode()),)
 
 
-def under_attack(binary: str, name: str, is_secure: bool, files: Files) -> Outcome:
+def under_attack(binary: str, name: str, is_secure: bool, files: Files, seconds: float) -> Outcome:
     attack = ATTACKS[name]
+    timeout = 4 * seconds  # of a request; etcd fails to respond to some under attack
     with start(binary, attack, is_secure, files) as server, server.client() as client:
         metadata = prepare(client, attack)
-        command = [sys.executable, "-m", "support.flooding", server.endpoint, name, str(SECONDS), str(CONNECTIONS), *(["tls"] if is_secure else [])]
+        command = [sys.executable, "-m", "support.flooding", server.endpoint, name, str(seconds), str(CONNECTIONS), *(["tls"] if is_secure else [])]
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as attacker:
             slowest, memory, errors, end = 0.0, 0, set(), float("inf")
             while (began := time.monotonic()) < end:
                 for path, request in REQUESTS.items():
                     sent = time.monotonic()
-                    code, text, _ = client.unary(path, request, TIMEOUT, metadata)
+                    code, text, _ = client.unary(path, request, timeout, metadata)
                     slowest = max(slowest, time.monotonic() - sent)
                     errors |= {text} if code else set()
                 memory = max(memory, server.memory("RssAnon"))
@@ -93,9 +93,8 @@ def under_attack(binary: str, name: str, is_secure: bool, files: Files) -> Outco
         return Outcome(slowest, memory, server.alive() and not errors, ", ".join([summary, *errors]))
 
 
-def best_of(outcomes: Sequence[Outcome]) -> Outcome:
-    """The machine's other load can only make a server slower."""
-    return min(outcomes, key=lambda outcome: (not outcome.is_available, outcome.slowest))
+def is_fast(martlet: Outcome, etcd: Outcome) -> bool:
+    return martlet.is_available and martlet.slowest <= max(2 * etcd.slowest, FLOOR_SECONDS)
 
 
 CASES = [pytest.param(name, is_secure, id=f"{name}{' over TLS' if is_secure else ''}") for name, attack in ATTACKS.items()
@@ -104,14 +103,13 @@ CASES = [pytest.param(name, is_secure, id=f"{name}{' over TLS' if is_secure else
 
 @pytest.mark.parametrize(("name", "is_secure"), CASES)
 def test_attack(name: str, is_secure: bool, files: Files) -> None:
-    def ours() -> Outcome:
-        return under_attack(SERVER, name, is_secure, files)
-    etcd, martlet = under_attack(ETCD, name, is_secure, files), ours()
-    limit, memory_limit = max(2 * etcd.slowest, FLOOR_SECONDS), max(etcd.memory, FLOOR_BYTES)
-    if martlet.slowest > limit or martlet.memory > memory_limit or not martlet.is_available:
-        martlet = best_of([martlet, ours(), ours()])
+    # The machine's other load can spoil a measurement.
+    for seconds in (SECONDS, LONG_SECONDS, LONG_SECONDS):
+        etcd, martlet = (under_attack(binary, name, is_secure, files, seconds) for binary in (ETCD, SERVER))
+        if is_fast(martlet, etcd) and martlet.memory <= etcd.memory:
+            break
     for server, outcome in (("etcd", etcd), ("Martlet", martlet)):
-        note(f"{server}: slowest request {outcome.slowest * 1e3:.0f} ms, {outcome.memory >> 20} MB; {outcome.summary}")
-    check(f"{name}: other clients wait at most twice as long as with etcd", martlet.is_available and martlet.slowest <= limit,
+        note(f"{server}, {seconds} s: slowest request {outcome.slowest * 1e3:.0f} ms, {outcome.memory >> 20} MB; {outcome.summary}")
+    check(f"{name}: other clients wait at most twice as long as with etcd", is_fast(martlet, etcd),
           f"{martlet.slowest:.3f} s instead of {etcd.slowest:.3f} s; {martlet.summary}")
-    check(f"{name}: no more memory than etcd", martlet.memory <= memory_limit, f"{martlet.memory >> 20} MB instead of {etcd.memory >> 20} MB")
+    check(f"{name}: no more memory than etcd", martlet.memory <= etcd.memory, f"{martlet.memory >> 20} MB instead of {etcd.memory >> 20} MB")

@@ -90,7 +90,7 @@ import Testing
 
     @Test func connectionsWithManyUnstartedStreamsAreClosedIfThereAreTooMany() throws {
         var settings = GRPCServerSettings()
-        settings.frameLimits.maxTotalUnstartedStreamCount = 160
+        settings.frameLimits.maxTotalUnblockedStreamCount = 160
         try withServer(settings: settings) { server, client in
             func open(_ count: UInt32) -> RawConnection {
                 let connection = RawConnection(port: server.port)
@@ -102,6 +102,43 @@ import Testing
             #expect(open(200).readToEnd() != nil)
             #expect(small.readToEnd(timeoutMilliseconds: 100) == nil)
             #expect(client.call(TestMethod.echo.path, message: [1]) == .success([1]))
+        }
+    }
+
+    @Test(arguments: [(200, false), (500, true)])
+    func aConnectionThatMayBeBlockedHasAHigherLimit(streamCount: UInt32, isClosed: Bool) throws {
+        var settings = GRPCServerSettings()
+        settings.frameLimits.maxTotalUnblockedStreamCount = 160
+        settings.frameLimits.maxTotalUnstartedStreamCount = 400
+        try withServer(settings: settings) { server, _ in
+            let connection = RawConnection(port: server.port)
+            let streams = (0..<streamCount).map { HTTP2.headers(path: TestMethod.echo.path, stream: 2 * $0 + 1) }
+            // Five of these frames fill the window with the beginning of a long message.
+            let data = HTTP2.frame(type: 0, flags: 0, stream: 1, [0, 0, 2, 0, 0] + Bytes(repeating: 0, count: 13_102))
+            connection.write(HTTP2.preface + HTTP2.settings + streams[0])
+            for _ in 0..<5 { connection.write(data) }
+            connection.write(Bytes(streams.dropFirst().joined()))
+            #expect((connection.readToEnd(timeoutMilliseconds: isClosed ? 5000 : 200) != nil) == isClosed)
+        }
+    }
+
+    @Test func unfinishedHeaderBlocksShareALimit() throws {
+        var settings = GRPCServerSettings()
+        settings.frameLimits.maxTotalHeaderBlockByteCount = 80_000
+        try withServer(settings: settings) { server, _ in
+            func open(partCount: Int) -> RawConnection {
+                let connection = RawConnection(port: server.port)
+                // The beginning of a field whose value has 2 MB.
+                let start = HTTP2.frame(type: 1, flags: 0, stream: 1, [0, 1, 120, 0x7F, 0xFF, 0xFF, 0x7F])
+                let part = HTTP2.frame(type: 9, flags: 0, stream: 1, Bytes(repeating: 120, count: 8000))
+                connection.write(HTTP2.preface + HTTP2.settings + start + repeatElement(part, count: partCount).joined())
+                return connection
+            }
+            let first = open(partCount: 9)
+            #expect(first.readToEnd(timeoutMilliseconds: 200) == nil)
+            #expect(open(partCount: 9).readToEnd() != nil)
+            #expect(open(partCount: 1).readToEnd(timeoutMilliseconds: 100) == nil)
+            #expect(first.readToEnd(timeoutMilliseconds: 1) == nil)
         }
     }
 }

@@ -28,6 +28,8 @@ struct ChannelArguments {
         // `ReceivedMessage` decompresses messages, because the core has no limit for their decompressed length.
         add(0, forKey: GRPC_ARG_ENABLE_PER_MESSAGE_DECOMPRESSION)
         add(Int32(clamping: settings.maxMetadataByteCount), forKey: GRPC_ARG_MAX_METADATA_SIZE)
+        // Otherwise the read buffer of a fast connection grows to 4 MiB.
+        add(256 << 10, forKey: GRPC_ARG_TCP_MAX_READ_CHUNK_SIZE)
         // `GRPCServer+Deadlines` ends calls at their deadline.
         add(0, forKey: GRPC_ARG_ENABLE_DEADLINE_CHECKS)
         add(settings.keepaliveMinTimeMilliseconds, forKey: GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS)

@@ -22,7 +22,10 @@ package struct FrameLimits: Sendable {
     package var copiedBytesPerNanosecond = 4
     /// Maximum length in bytes of a header block: a HEADERS frame with its CONTINUATION frames. A longer block closes the
     /// connection; the core rejects a call with more than `GRPCServerSettings.maxMetadataByteCount` before.
-    package var maxHeaderBlockByteCount = 2 << 20
+    package var maxHeaderBlockByteCount = 5 << 18
+    /// Maximum length in bytes of the unfinished header blocks of all connections. Above it, a connection is closed when its own
+    /// block exceeds an eighth of this length. The core needs about three times as much memory.
+    package var maxTotalHeaderBlockByteCount = 5 << 18
     /// Number of streams that may wait for their first message before the time to reset a stream is added for each further one.
     package var freeUnstartedStreamCount = 100
     /// Maximum number of streams that wait for their first message. Each further one counts as a frame without a request.
@@ -30,6 +33,8 @@ package struct FrameLimits: Sendable {
     /// Maximum number of such streams of all connections. Above it, connections with more than an eighth of this number are closed
     /// when they open another one. Each stream uses 10 KiB.
     package var maxTotalUnstartedStreamCount = 4_000
+    /// The same limit for connections that have sent too little to be blocked by flow control, which delays messages but not headers.
+    package var maxTotalUnblockedStreamCount = 1_500
     /// Number of frames without a request that a connection may send at once: SETTINGS, PING, PRIORITY, empty DATA and unknown types.
     package var idleFrameBurst = 2000
     /// Number of frames without a request that a connection may send per second after the burst.

@@ -12,6 +12,13 @@ struct FrameMeter {
         case idleFrames
     }
 
+    /// The unfinished requests of a connection, for which the core holds memory.
+    struct Backlog: Equatable {
+        var unstartedStreamCount = 0
+        /// Length in bytes of the unfinished header block.
+        var headerByteCount = 0
+    }
+
     private enum Kind: UInt8 {
         case data = 0
         case headers = 1
@@ -27,6 +34,8 @@ struct FrameMeter {
     private static let headerByteCount = 9
     private static let endStream: UInt8 = 0x1
     private static let endHeaders: UInt8 = 0x4
+    /// Initial flow-control window in bytes (RFC 9113, section 6.9.2).
+    private static let windowByteCount = 65_535
     /// Error code CANCEL (RFC 9113, section 7).
     private static let cancel: Bytes = [0, 0, 0, 8]
 
@@ -39,6 +48,7 @@ struct FrameMeter {
     private var headerByteCount = 0
     private var headerPrefix: UInt64 = 0
     private var headerBlockByteCount = 0
+    private var dataByteCount = 0
     /// Estimated number of streams that wait for their first message: later messages of other streams are subtracted as well.
     private(set) var unstartedStreamCount = 0
     /// Number of streams that the client has ended, as in every unary call, or reset.
@@ -103,6 +113,13 @@ struct FrameMeter {
         return position
     }
 
+    var backlog: Backlog {
+        Backlog(unstartedStreamCount: unstartedStreamCount, headerByteCount: isInHeaderBlock ? headerBlockByteCount : 0)
+    }
+
+    /// True if flow control may be the reason why streams have no message yet.
+    var mayBeBlocked: Bool { dataByteCount >= Self.windowByteCount }
+
     /// Why the connection is paused; nil if it is not.
     var delay: Delay? {
         if idleFramesPaidAt > turn + UInt64(limits.idleFrameBurst) * idleFrameInterval { return .idleFrames }
@@ -140,6 +157,7 @@ struct FrameMeter {
             remainingNanoseconds -= limits.resetNanoseconds
             unstartedStreamCount = max(0, unstartedStreamCount - 1)
         case .data where byteCount > 0 || flags & Self.endStream != 0:
+            dataByteCount &+= byteCount
             isAtMessageStart = byteCount > 0 && unstartedStreamCount > 0
             unstartedStreamCount = max(0, unstartedStreamCount - 1)
         case .windowUpdate: break

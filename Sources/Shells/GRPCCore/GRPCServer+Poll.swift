@@ -14,6 +14,7 @@ extension GRPCServer {
         isPolling = true
         defer { isPolling = false }
         now = martlet_monotonic_now()
+        hasCompressedMessages = false
         beginTurn()
         armPostponedRequests()
         watchWaitingCalls()
@@ -75,7 +76,7 @@ extension GRPCServer {
 
     private func isTurnOver(after completions: Int) -> Bool {
         if completions >= settings.maxCompletionsPerPoll { return true }
-        return completions % Self.completionsPerClockReading == 0
+        return (hasCompressedMessages || completions % Self.completionsPerClockReading == 0)
             && martlet_monotonic_now() - now >= settings.turnNanoseconds
     }
 

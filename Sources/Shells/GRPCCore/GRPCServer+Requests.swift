@@ -96,6 +96,8 @@ extension GRPCServer {
     func takeReceived(slot: Int) -> ReceivedMessage? {
         guard let buffer = unsafe slots[slot].storage.pointee.received else { return nil }
         unsafe slots[slot].storage.pointee.received = nil
-        return unsafe ReceivedMessage(buffer)
+        let message = unsafe ReceivedMessage(buffer)
+        if message.isCompressed { hasCompressedMessages = true }
+        return message
     }
 }

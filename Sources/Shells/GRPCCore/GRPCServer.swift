@@ -94,6 +94,8 @@ package final class GRPCServer: CallTransport {
     var requestCountAtTurnEnd = 0
     /// Time in nanoseconds from the start of this turn until its last poll that postponed requests.
     var busyNanoseconds: UInt64 = 0
+    /// Whether the current poll has received a compressed message. A single one can take the time of a turn.
+    var hasCompressedMessages = false
     var isDraining = false
     var hasShutDown = false
     var isClosed = false

@@ -46,6 +46,7 @@ final class InputLimiter: @unchecked Sendable {
     private let pausedCount = Atomic<Int>(0)
     private let admittedRequestCount = Atomic<Int>(0)
     private let unstartedStreamCount = Atomic<Int>(0)
+    private let headerByteCount = Atomic<Int>(0)
     private let state = Mutex(State())
 
     init(limits: FrameLimits, waker: GRPCWaker, certificates: CertificateStore? = nil) {
@@ -89,14 +90,22 @@ final class InputLimiter: @unchecked Sendable {
     /// Number of complete requests that the core has received.
     var requestCount: Int { admittedRequestCount.load(ordering: .relaxed) }
 
-    /// Accounts for the input of a connection. Returns false if the connection must be closed, because it has many streams without
-    /// a message and all connections together have too many.
-    func admitted(requestCount: Int, unstartedStreamCount change: Int, ofConnectionWith meter: FrameMeter) -> Bool {
+    func admitted(requestCount: Int) {
         if requestCount != 0 { admittedRequestCount.add(requestCount, ordering: .relaxed) }
-        if change == 0 { return true }
-        let total = unstartedStreamCount.add(change, ordering: .relaxed).newValue
-        return change < 0 || total <= limits.maxTotalUnstartedStreamCount
-            || meter.unstartedStreamCount <= limits.maxTotalUnstartedStreamCount / 8
+    }
+
+    /// Updates the backlog of a connection. Returns false if the connection must be closed, because its backlog is large and that of
+    /// all connections exceeds a limit.
+    @discardableResult
+    func updateBacklog(from old: FrameMeter.Backlog, to new: FrameMeter.Backlog, mayBeBlocked: Bool) -> Bool {
+        func update(_ total: borrowing Atomic<Int>, _ old: Int, _ new: Int, limit: Int) -> Bool {
+            old == new || total.add(new - old, ordering: .relaxed).newValue <= limit || new <= max(old, limit / 8)
+        }
+        let streamLimit = mayBeBlocked ? limits.maxTotalUnstartedStreamCount : limits.maxTotalUnblockedStreamCount
+        let streamsFit = update(unstartedStreamCount, old.unstartedStreamCount, new.unstartedStreamCount, limit: streamLimit)
+        let headersFit = update(
+            headerByteCount, old.headerByteCount, new.headerByteCount, limit: limits.maxTotalHeaderBlockByteCount)
+        return streamsFit && headersFit
     }
 
     /// Estimated CPU time in nanoseconds that a connection may cause in the current turn.

@@ -9,7 +9,7 @@ final class LimitedConnection {
     private var meter: FrameMeter
     /// Whether the client's certificates were rejected. The connection closes at the first input.
     private let isRejected: Bool
-    /// Whether the connection has too many streams without a message. No further input is admitted.
+    /// Whether the connection has too many unfinished requests. No further input is admitted.
     private var isExcessive = false
 
     private init(limiter: InputLimiter, certificates: Bytes) {
@@ -19,8 +19,7 @@ final class LimitedConnection {
     }
 
     deinit {
-        _ = limiter.admitted(
-            requestCount: 0, unstartedStreamCount: -meter.unstartedStreamCount, ofConnectionWith: meter)
+        limiter.updateBacklog(from: meter.backlog, to: FrameMeter.Backlog(), mayBeBlocked: false)
     }
 
     /// The functions that the core's endpoints call.
@@ -60,12 +59,11 @@ final class LimitedConnection {
     private func admit(_ bytes: Span<UInt8>, writeCount: Int) -> Int {
         if isRejected { return -1 }
         if isExcessive { return 0 }
-        let (requestCount, unstartedStreamCount) = (meter.requestCount, meter.unstartedStreamCount)
+        let (requestCount, backlog) = (meter.requestCount, meter.backlog)
         let count = meter.admit(
             bytes, turn: limiter.turn, turnNanoseconds: limiter.turnNanoseconds, writeCount: writeCount)
-        isExcessive = !limiter.admitted(
-            requestCount: meter.requestCount - requestCount,
-            unstartedStreamCount: meter.unstartedStreamCount - unstartedStreamCount, ofConnectionWith: meter)
+        limiter.admitted(requestCount: meter.requestCount - requestCount)
+        isExcessive = !limiter.updateBacklog(from: backlog, to: meter.backlog, mayBeBlocked: meter.mayBeBlocked)
         return count ?? -1
     }
 

@@ -25,6 +25,8 @@ struct ReceivedMessage: ~Copyable {
         unsafe grpc_byte_buffer_destroy(buffer)
     }
 
+    var isCompressed: Bool { unsafe martlet_received_compression(buffer) != GRPC_COMPRESS_NONE }
+
     /// Calls `body` with the message if it has at most `limit` bytes. Copies the bytes only if they arrived in several chunks.
     consuming func withMessage(limit: Int, _ body: (RawSpan) -> Void) -> Outcome {
         let byteCount = unsafe grpc_byte_buffer_length(buffer)
