@@ -174,32 +174,46 @@ package final class EtcdServices: CallHandler {
         }
         switch result {
         case .success(let response):
-            reportIfSlow(call, response)
+            if let stats = statsIfSlow(call, response) { settings.reportRequest(stats) }
             audit?.end(call, .success(response.revision))
             responder.respond(to: call, response)
         case .failure(let error): fail(call, error)
         }
     }
 
+    /// Sends the response to a long range.
+    ///
+    /// - Parameter whenReleased: Called on any thread once the transport no longer uses the body.
+    package func respond(to token: RequestToken, _ response: LargeResponse, whenReleased: @escaping @Sendable () -> Void) {
+        let call = CallID(token)
+        if var stats = statsIfSlow(call, EncodedResponse(revision: response.revision, body: [])) {
+            stats.responseCount = Int(response.keyCount)
+            stats.responseByteCount += response.body.count
+            settings.reportRequest(stats)
+        }
+        audit?.end(call, .success(response.revision))
+        let header = responder.headerBytes(revision: response.revision)
+        unsafe transport.respond(to: call, prefix: header.span.bytes, body: LargeBody(response.body, whenReleased: whenReleased))
+    }
+
     /// Rejects a unary call.
     private func fail(_ call: CallID, _ error: EtcdError) {
-        reportIfSlow(call, nil)
+        if let stats = statsIfSlow(call, nil) { settings.reportRequest(stats) }
         audit?.end(call, .failure(error))
         transport.fail(call, error)
     }
 
-    /// Reports a request that took longer than `reportedRequestNanoseconds`. Must run before the response is sent,
-    /// which ends the call.
+    /// Returns the statistics of a request that took longer than `reportedRequestNanoseconds`. Must run before the response is
+    /// sent, which ends the call.
     ///
     /// - Parameter response: The response; nil for an error.
-    private func reportIfSlow(_ call: CallID, _ response: EncodedResponse?) {
+    private func statsIfSlow(_ call: CallID, _ response: EncodedResponse?) -> RequestStats? {
         guard let start = journal.start(call), case let now = transport.clockNanoseconds,
             now > start, now - start > settings.reportedRequestNanoseconds
-        else { return }
-        settings.reportRequest(
-            journal.stats(
+        else { return nil }
+        return journal.stats(
                 call, peer: transport.peer(call) ?? "", nanoseconds: now - start, response: response?.body,
-                headerByteCount: response.map { responder.headerBytes(revision: $0.revision).count } ?? 0))
+                headerByteCount: response.map { responder.headerBytes(revision: $0.revision).count } ?? 0)
     }
 
     /// Returns the text of a unary call's request for the log, or an empty text if the token belongs to another kind of
@@ -215,6 +229,7 @@ package final class EtcdServices: CallHandler {
         earlyMessages.remove(call)
         stream(call)?.ended(call)
         locks.cancel(RequestToken(call))
+        node.longRanges.cancel(RequestToken(call))
         audit?.end(call, .failure(.callCanceled))
     }
 

@@ -164,11 +164,21 @@ package final class GatewayTransport: CallTransport {
 
     package func respond(to id: CallID, prefix: RawSpan, body: Bytes) {
         guard id.isGateway else { return base.respond(to: id, prefix: prefix, body: body) }
+        respond(to: id, prefix: prefix, bodyByteCount: body.count) { body }
+    }
+
+    package func respond(to id: CallID, prefix: RawSpan, body: LargeBody) {
+        guard id.isGateway else { return base.respond(to: id, prefix: prefix, body: body) }
+        respond(to: id, prefix: prefix, bodyByteCount: body.bytes.count) { body.joined() }
+    }
+
+    /// - Parameter body: Called on the HTTP server's thread.
+    private func respond(to id: CallID, prefix: RawSpan, bodyByteCount: Int, body: @escaping @Sendable () -> Bytes) {
         guard let request = self[id]?.request else { return }
-        counter.countSent(request.route.method, byteCount: prefix.byteCount + body.count)
+        counter.countSent(request.route.method, byteCount: prefix.byteCount + bodyByteCount)
         end(id, .ok)
         let (gateway, prefix) = (gateway, Bytes(copying: prefix))
-        request.exchange.send { .response(gateway.response(prefix + body, request.route)) }
+        request.exchange.send { .response(gateway.response(prefix + body(), request.route)) }
     }
 
     package func fail(_ id: CallID, _ error: EtcdError) {

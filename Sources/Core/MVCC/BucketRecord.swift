@@ -33,20 +33,9 @@ extension Store {
     func scanRecords(
         from lower: Bytes, to upper: Bytes?, _ visit: (RawSpan, RawSpan) throws(StoreError) -> Bool
     ) throws(MVCCError) {
-        var problem: StoreError?
-        do throws(StoreError) {
-            try scan(.key, from: lower, to: upper) { key, value in
-                do throws(StoreError) {
-                    return try visit(key, value)
-                } catch {
-                    problem = error
-                    return false
-                }
-            }
-            if let problem { throw problem }
-        } catch {
-            throw .store(error)
-        }
+        let view = sharedView()
+        defer { release(view) }
+        try view.scanRecords(from: lower, to: upper, visit)
     }
 }
 

@@ -12,7 +12,7 @@ package struct KeyEvent: Sendable {
     package let record: Bytes
 
     /// The event without its record. Watchers are matched with it, so that only records with a watcher are copied.
-    package struct Head {
+    package struct Head: Sendable {
         package let revision: Revision
         package let isDeletion: Bool
         package let isCreation: Bool
@@ -53,16 +53,15 @@ extension MVCCStore {
     package func scanHistory(
         from first: Int64, _ visit: (KeyEvent.Head, RawSpan) -> Bool
     ) throws(MVCCError) {
-        let lower = Revision(main: first, sub: 0).bucketKey()
-        try store.scanRecords(from: lower, to: nil) { (key, value) throws(StoreError) in
-            let record = try BucketRecord(key: key, value: value)
-            let head = KeyEvent.Head(
-                revision: record.revision, isDeletion: record.isTombstone,
-                isCreation: !record.isTombstone && record.fields.createRevision == record.revision.main,
-                key: record.name(in: value))
-            return visit(head, value)
-        }
+        let history = pinHistory()
+        defer { release(history) }
+        try history.scan(from: first, visit)
     }
+
+    /// Returns the history so far, for any thread. Release it with `release`.
+    package func pinHistory() -> PinnedHistory { PinnedHistory(view: store.sharedView(), revision: currentRevision) }
+
+    package func release(_ history: PinnedHistory) { store.release(history.view) }
 
     /// Returns the record of a key before a change; nil if the key did not exist or a compaction removed the record.
     package func previousRecord(of event: KeyEvent) throws(MVCCError) -> Bytes? {
@@ -71,5 +70,24 @@ extension MVCCStore {
             let change = index.find(event.key)?.live(at: revision)
         else { return nil }
         return try record(change)
+    }
+}
+
+/// The history up to a revision. Later writes and compactions do not affect it.
+package struct PinnedHistory: Sendable {
+    let view: StoreView
+    package let revision: Int64
+
+    /// Visits changes like `MVCCStore.scanHistory`.
+    package func scan(from first: Int64, _ visit: (KeyEvent.Head, RawSpan) -> Bool) throws(MVCCError) {
+        let lower = Revision(main: first, sub: 0).bucketKey()
+        try view.scanRecords(from: lower, to: nil) { (key, value) throws(StoreError) in
+            let record = try BucketRecord(key: key, value: value)
+            let head = KeyEvent.Head(
+                revision: record.revision, isDeletion: record.isTombstone,
+                isCreation: !record.isTombstone && record.fields.createRevision == record.revision.main,
+                key: record.name(in: value))
+            return visit(head, value)
+        }
     }
 }

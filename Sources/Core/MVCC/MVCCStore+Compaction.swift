@@ -53,7 +53,8 @@ extension MVCCStore {
         assertAlways(budget > 0, "the budget is positive")
         guard !compactions.isEmpty else { return 0 }
         if compactions[0].indexPosition != nil { return compactIndex(budget: budget) }
-        return try compactRecords(budget: budget)
+        // The scan must no longer share the memory table when the records are removed.
+        return remove(try readBatch(recordCount: budget))
     }
 
     private func compactIndex(budget: Int) -> Int {
@@ -68,42 +69,34 @@ extension MVCCStore {
         return min(budget, (keyBudget - remainingKeyCount) / RangeBudget.keysPerRecord + 1)
     }
 
-    private func compactRecords(budget: Int) throws(MVCCError) -> Int {
-        var job = compactions[0]
-        // At least one record is always kept: a change at the compaction's revision.
-        var hasher =
-            job.hasher
-            ?? RecordHasher(revision: job.revision, compactedRevision: job.previousRevision, hashesAll: false)
-        var deletedKeys: [Bytes] = []
-        var last: Bytes?
-        var isSpent = false
-        var count = 0
-        var bytesLeft = RangeBudget.slice.byteCount
-        let end = Revision(main: job.revision + 1, sub: 0).bucketKey()
-        try store.scanRecords(from: job.recordPosition, to: end) { (key, value) throws(StoreError) in
-            let record = try BucketRecord(key: key, value: value)
-            let kept = index.find(record.name(in: value))?.kept(compactingAt: job.revision)
-            let isKept = kept?.revision == record.revision
-            hasher.add(record, key: key, value: value) { isKept }
-            let bucketKey = Bytes(copying: key)
-            if !isKept { deletedKeys.append(bucketKey) }
-            last = bucketKey
-            count += 1
-            bytesLeft -= value.byteCount
-            isSpent = count == budget || bytesLeft <= 0
-            return !isSpent
-        }
-        for key in deletedKeys { store.delete(.key, key: key) }
-        counts.compactedRecordCount &+= UInt64(deletedKeys.count)
-        if isSpent, let last {
+    private func readBatch(recordCount: Int) throws(MVCCError) -> CompactionBatch {
+        let scan = beginCompactionScan(recordCount: recordCount, byteCount: RangeBudget.slice.byteCount)
+        defer { store.release(scan.view) }
+        return try scan.run()
+    }
+
+    /// True if the oldest unfinished compaction has read some of its records.
+    package var hasCompactedRecords: Bool { compactions.first?.hasher != nil }
+
+    /// Starts to read the next records of the oldest unfinished compaction, whose index is compacted. Its next step must be
+    /// `remove`.
+    package func beginCompactionScan(recordCount: Int, byteCount: Int) -> CompactionScan {
+        CompactionScan(
+            view: store.sharedView(), index: index, job: compactions[0], maxRecordCount: recordCount, maxByteCount: byteCount)
+    }
+
+    /// Removes the records that a scan has found. Returns the number of records that it has read.
+    package func remove(_ batch: CompactionBatch) -> Int {
+        for key in batch.deletedKeys { store.delete(.key, key: key) }
+        counts.compactedRecordCount &+= UInt64(batch.deletedKeys.count)
+        if let next = batch.next {
             reached(.mvccCompactionInSlices)
-            job.recordPosition = last + [0]
-            job.hasher = hasher
-            compactions[0] = job
+            compactions[0].recordPosition = next
+            compactions[0].hasher = batch.hasher
         } else {
-            finish(job, hash: hasher.value)
+            finish(compactions[0], hash: batch.hasher.value)
         }
-        return count
+        return batch.recordCount
     }
 
     /// Completes a compaction. The backend commits the finished revision together with the last removed records.

@@ -58,6 +58,9 @@ package final class MVCCStore: RangeSource {
         try store.withValue(.key, key: bucketKey, visit)
     }
 
+    /// The next commit may overwrite a record of the current store.
+    func lend(_ record: RawSpan, to cursor: inout RangeCursor) -> Bool { false }
+
     /// Returns a copy of the stored bytes of an indexed record.
     func record(_ change: KeyChange) throws(MVCCError) -> Bytes {
         do throws(StoreError) {

@@ -1,15 +1,22 @@
 internal import Primitives
-internal import Store
+package import Store
 
 /// A range read on a snapshot of the records and the index. Later writes and compactions do not affect it.
 ///
 /// `@unchecked Sendable`: it moves to a reader thread for each step and back to the loop with the result, so only one
 /// thread uses it at a time.
 package final class PinnedRange: RangeSource, @unchecked Sendable {
-    package private(set) var cursor: RangeCursor
+    package var cursor: RangeCursor
     let index: KeyIndex
-    let records: RecordReader
+    /// The view that must be released to the store afterwards.
+    package let records: RecordReader
     let settings: MVCCSettings
+    /// Minimum length in bytes of a record that is lent to the response, which is then valid only until `records` is released.
+    package var lendingByteCount = Int.max
+    /// Sum of some lent bytes, which keeps the compiler from removing the accesses.
+    package private(set) var touchedSum: UInt8 = 0
+
+    private static let pageByteCount = 4096
 
     init(_ cursor: consuming RangeCursor, index: KeyIndex, records: RecordReader, settings: MVCCSettings) {
         self.cursor = cursor
@@ -26,5 +33,15 @@ package final class PinnedRange: RangeSource, @unchecked Sendable {
 
     func withValue<Result>(bucketKey: Bytes, _ visit: (RawSpan) -> Result) throws(StoreError) -> Result? {
         try records.withRecord(key: bucketKey, visit)
+    }
+
+    func lend(_ record: RawSpan, to cursor: inout RangeCursor) -> Bool {
+        guard record.byteCount >= lendingByteCount, !cursor.request.keysOnly else { return false }
+        unsafe record.withUnsafeBytes { bytes in
+            // Accesses each page, so that this thread waits for the disk instead of the thread that sends the response.
+            for offset in stride(from: bytes.count - 1, through: 0, by: -Self.pageByteCount) { unsafe touchedSum &+= bytes[offset] }
+            unsafe cursor.append(lent: bytes)
+        }
+        return true
     }
 }

@@ -37,7 +37,8 @@ package struct RangeCursor: ~Copyable, Sendable {
     var matchedCount: Int64 = 0
     var emittedCount: Int64 = 0
     var candidates = SortedRuns()
-    var body: Bytes = []
+    /// The response so far. It has loans only if a `PinnedRange` lends records.
+    package internal(set) var body = SplicedBytes()
 
     init(_ request: RangeRequest, revision: Int64, headerRevision: Int64, totalCount: Int64?) {
         self.request = request
@@ -52,6 +53,13 @@ package struct RangeCursor: ~Copyable, Sendable {
             request.minModRevision != 0 || request.maxModRevision != 0
             || request.minCreateRevision != 0 || request.maxCreateRevision != 0
         phase = order == nil ? .streaming : .gathering
+    }
+
+    /// Returns the read so far, and starts again at the same revision.
+    @discardableResult
+    package mutating func take() -> RangeCursor {
+        let fresh = RangeCursor(request, revision: revision, headerRevision: headerRevision, totalCount: totalCount)
+        return exchange(&self, with: fresh)
     }
 
     /// Maximum number of keys to collect: one more than the limit, to find out whether there are more. Unlimited if
@@ -89,8 +97,8 @@ package struct RangeCursor: ~Copyable, Sendable {
     mutating func append(_ record: RawSpan, keepsLease: Bool) -> Bool {
         emittedCount += 1
         guard request.keysOnly else {
-            body.appendField(2, contentByteCount: record.byteCount)
-            body.append(contentsOf: record)
+            body.copied.appendField(2, contentByteCount: record.byteCount)
+            body.copied.append(contentsOf: record)
             return true
         }
         guard let fields = StoredKeyValue(record) else { return false }
@@ -98,11 +106,18 @@ package struct RangeCursor: ~Copyable, Sendable {
             fields.valueField, keepsLease || request.sortTarget == .value ? 0..<0 : fields.leaseField
         )
         if second.lowerBound < first.lowerBound { swap(&first, &second) }
-        body.appendField(2, contentByteCount: record.byteCount - first.count - second.count)
-        body.append(contentsOf: record.extracting(..<first.lowerBound))
-        body.append(contentsOf: record.extracting(first.upperBound..<second.lowerBound))
-        body.append(contentsOf: record.extracting(second.upperBound...))
+        body.copied.appendField(2, contentByteCount: record.byteCount - first.count - second.count)
+        body.copied.append(contentsOf: record.extracting(..<first.lowerBound))
+        body.copied.append(contentsOf: record.extracting(first.upperBound..<second.lowerBound))
+        body.copied.append(contentsOf: record.extracting(second.upperBound...))
         return true
+    }
+
+    /// Appends a stored record that stays in its place until the response is sent.
+    mutating func append(lent record: UnsafeRawBufferPointer) {
+        emittedCount += 1
+        body.copied.appendField(2, contentByteCount: record.count)
+        unsafe body.append(lent: record)
     }
 
     /// Number of records in the complete response, unless filters remove some; nil if the keys are not counted yet.
@@ -115,12 +130,12 @@ package struct RangeCursor: ~Copyable, Sendable {
     /// far. Growing the buffer in small steps would copy a large response several times.
     mutating func reserveRemainingBytes() {
         // A slice may exceed its budget by one record.
-        let hasRoomForSlice = body.capacity - body.count > 2 * RangeBudget.slice.byteCount
+        let hasRoomForSlice = body.copied.capacity - body.copied.count > 2 * RangeBudget.slice.byteCount
         guard !hasRoomForSlice, let maxRecordCount, emittedCount > 0, emittedCount < maxRecordCount else { return }
-        let expectedByteCount = body.count / Int(emittedCount) * Int(maxRecordCount)
+        let expectedByteCount = body.copied.count / Int(emittedCount) * Int(maxRecordCount)
         // Later records may be much shorter. Memory that is reserved but never written costs only address space.
-        let byteCount = min(expectedByteCount + expectedByteCount / 8, body.count * Self.maxGrowthFactor)
-        if byteCount > body.capacity { body.reserveCapacity(byteCount) }
+        let byteCount = min(expectedByteCount + expectedByteCount / 8, body.copied.count * Self.maxGrowthFactor)
+        if byteCount > body.copied.capacity { body.copied.reserveCapacity(byteCount) }
     }
 
     /// Maximum ratio of the reserved memory to the response so far.
@@ -129,9 +144,8 @@ package struct RangeCursor: ~Copyable, Sendable {
     /// Completes the response: appends the fields after the records.
     mutating func finish() {
         let hasMore = !request.countOnly && request.limit > 0 && matchedCount > request.limit
-        if hasMore { body.appendField(3, varint: 1) }
-        let count = totalCount ?? passedCount
-        if count != 0 { body.appendField(4, varint: UInt64(bitPattern: count)) }
+        if hasMore { body.copied.appendField(3, varint: 1) }
+        if keyCount != 0 { body.copied.appendField(4, varint: UInt64(bitPattern: keyCount)) }
         phase = .done
     }
 
@@ -140,13 +154,15 @@ package struct RangeCursor: ~Copyable, Sendable {
     /// - Precondition: `isDone`.
     package var response: EncodedResponse {
         assertAlways(isDone, "only a completed range has a response")
-        return EncodedResponse(revision: headerRevision, body: body)
+        return EncodedResponse(revision: headerRevision, body: body.joined())
     }
 
     package var isDone: Bool {
         if case .done = phase { true } else { false }
     }
 
+    /// Number of keys in a completed range, regardless of limit and filters.
+    package var keyCount: Int64 { totalCount ?? passedCount }
     /// Number of records added to the response so far.
     package var recordCount: Int64 { emittedCount }
     /// Length in bytes of the response part that `takeBody` has not returned yet.
@@ -155,8 +171,8 @@ package struct RangeCursor: ~Copyable, Sendable {
     /// Removes and returns the response part added since the last call. It consists of encoded records and, once the
     /// range is complete, the fields after them. Used to send the response in chunks.
     package mutating func takeBody() -> Bytes {
-        defer { body = [] }
-        return body
+        defer { body = SplicedBytes() }
+        return body.joined()
     }
 }
 

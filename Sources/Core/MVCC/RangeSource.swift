@@ -10,6 +10,9 @@ protocol RangeSource: AnyObject {
 
     /// Calls `visit` with a record of the `key` bucket. Returns its result, or nil if the record does not exist.
     func withValue<Result>(bucketKey: Bytes, _ visit: (RawSpan) -> Result) throws(StoreError) -> Result?
+
+    /// Appends a record from `withValue` to a response without copying it. Returns false if it must be copied.
+    func lend(_ record: RawSpan, to cursor: inout RangeCursor) -> Bool
 }
 
 extension RangeSource {
@@ -168,7 +171,7 @@ extension RangeSource {
         budget.readRecord()
         budget.addRecord()
         let keepsLease = settings.keysOnlyIncludesLease
-        guard try withRecord(change, { cursor.append($0, keepsLease: keepsLease) }) else {
+        guard try withRecord(change, { lend($0, to: &cursor) || cursor.append($0, keepsLease: keepsLease) }) else {
             throw .store(.corrupt("the record of revision \(change.revision) is not a KeyValue"))
         }
     }

@@ -30,6 +30,7 @@ package final class Node {
     package let proposals: Proposals
     package let quota: QuotaGuard
     package let reads: Reads
+    package let longRanges: LongRanges
     package let rangeStreams: RangeStreams
     package let watches: Watches
     package let leases: LeaseKeeper
@@ -38,6 +39,7 @@ package final class Node {
     package let defragmentation: Defragmentation
     package let clientSnapshots: ClientSnapshots
     private let clock: RaftClock
+    private let compactions: Compactions
     private let corruptionChecks: CorruptionChecks
     private let snapshotRecords: SnapshotRecords
     private let replication: Replication
@@ -68,8 +70,9 @@ package final class Node {
         snapshotInstaller = SnapshotInstaller(state, clock: clock)
         proposals = Proposals(state, leadership: leadership, backend: backend)
         quota = QuotaGuard(state, proposals: proposals)
-        let compactions = Compactions(state, backend: backend, proposals: proposals)
-        reads = Reads(state, leadership: leadership)
+        compactions = Compactions(state, backend: backend, proposals: proposals)
+        longRanges = LongRanges(state)
+        reads = Reads(state, leadership: leadership, longRanges: longRanges)
         rangeStreams = RangeStreams(state, reads: reads)
         watches = Watches(state)
         leases = LeaseKeeper(state, proposals: proposals, reads: reads, leaderRequests: leaderRequests)
@@ -90,7 +93,7 @@ package final class Node {
             // Writes the proposals to the log, and applies committed entries.
             replication,
             // Work that depends on applied entries.
-            compactions, reads, rangeStreams, clientSnapshots, peerSnapshots, backend, defragmentation,
+            compactions, reads, longRanges, rangeStreams, clientSnapshots, peerSnapshots, backend, defragmentation,
             snapshotRecords, snapshotInstaller, versions, publication, members, watches, users,
         ]
     }
@@ -163,7 +166,11 @@ package final class Node {
             defragmentation.committed()
             snapshotRecords.writeIfNeeded()
             replaceStoreIfPossible()
-        case .rangeRead(let job, let error): reads.rangeRead(job, error)
+        case .rangeRead(let job, let error): longRanges.read(job, error)
+        case .responseReleased(let token): longRanges.released(token)
+        case .rangeChunkRead(let job, let error): rangeStreams.read(job, error)
+        case .historyRead(let job, let result): watches.read(job, result)
+        case .compactionRead(let scan, let result): compactions.read(scan, result)
         case .hashed(let job, let result, _):
             reads.hashed(job)
             if job.token == CorruptionChecks.token {

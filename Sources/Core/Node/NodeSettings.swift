@@ -63,6 +63,12 @@ package struct NodeSettings: Sendable {
     package var compactionPauseNanoseconds: UInt64 = 10_000_000
     /// The part of a range that the loop thread reads. Another thread reads the rest.
     package var rangeSlice = RangeBudget.slice
+    /// Memory in bytes for the responses to long ranges, above which further ones wait.
+    package var responseByteCount = 256 << 20
+    /// Minimum length in bytes of a record that a long range sends without copying it.
+    package var lendingByteCount = 2048
+    /// Number of records of a compaction that the loop thread reads, in about 0.3 ms. Another thread reads the rest.
+    package var compactionSliceCount = 100
     /// Settings of watches. The size at which messages are fragmented is derived from `maxRequestByteCount`.
     package var watches = WatchSettings()
     /// `--auto-compaction-mode`.

@@ -12,12 +12,14 @@ package protocol ReplicaEnvironment: AnyObject {
     func run(_ job: LogJob)
     /// Commits changes to the backend.
     func run(_ job: CommitJob)
-    /// Reads from an immutable view of the store. Ranges may overtake other reads.
+    /// Reads from an immutable view of the store. Short jobs may overtake other reads.
     func run(_ job: ReadJob)
     /// Hashes a password, with secure random numbers.
     func run(_ job: PasswordJob)
     /// Installs a snapshot from the leader, or releases large resources.
     func run(_ job: InstallJob)
+    /// Returns a function for any thread that schedules a result for `Node.complete`.
+    func completion(_ result: JobResult) -> @Sendable () -> Void
 
     /// Sends messages to other members, in this order for each member. Messages that cannot be sent are dropped, and
     /// reported with `Peers.unreachable`.

@@ -18,7 +18,7 @@ package final class Store {
     var predecessors: [Store] = []
 
     /// The current contents. Invariant: `tables` is never empty, its first element is the memory table, and only
-    /// a `RecordReader` shares the memory table.
+    /// a `sharedView` shares the memory table.
     private var live: StoreView
     /// Reader of the `key` bucket, which is read most often, in the file state of `live`.
     private var keyReader: BucketReader
@@ -177,13 +177,14 @@ package final class Store {
         return StoreView(tables: Array(live.tables.dropFirst()), base: file.pin())
     }
 
-    /// Returns a reader of the current `key` bucket for another thread. Release it with `release`.
+    /// Returns a view of the current contents, except for the applied index, for another thread. Release it with `release`.
     ///
     /// It shares the memory table, because a freeze for each reader would cause additional commits. The next write
     /// copies the table's list of chunks and one chunk.
-    package func openRecordReader() -> RecordReader {
-        RecordReader(StoreView(tables: live.tables, base: file.pin()))
-    }
+    package func sharedView() -> StoreView { StoreView(tables: live.tables, base: file.pin()) }
+
+    /// Returns a reader of the `key` bucket in a shared view. Release it with `release`.
+    package func openRecordReader() -> RecordReader { RecordReader(sharedView()) }
 
     package func release(_ reader: RecordReader) { release(reader.view) }
 

@@ -10,6 +10,8 @@ internal import Primitives
 /// Events found in history are held for the watcher until its stream sends them. A stream holds a limited amount. A
 /// watcher that finds more pauses at that revision, and continues once its stream has sent some events. Clients that do
 /// not read their messages therefore cause no scans.
+///
+/// If a slice finds few events, a job continues the search on another thread. Otherwise most of the work is the delivery of the events.
 extension WatchHub {
     /// True if `step` has work to do.
     package var hasWork: Bool {
@@ -23,6 +25,37 @@ extension WatchHub {
         cancelCompacted()
         guard canScan, let first = nextToScan() else { return }
         try scan(from: first.nextRevision)
+    }
+
+    // MARK: Jobs
+
+    /// Returns a job that continues the slice of the `step` directly before; nil if it is not worthwhile or another job runs.
+    package func beginJob() -> HistoryJob? {
+        guard let start = sparseRevision.take(), jobWatchers.isEmpty, settings.jobSliceCount > 0 else { return nil }
+        jobWatchers = lateList.watchers.filter { $0.nextRevision == start && !isFull($0.stream) }
+        if jobWatchers.isEmpty { return nil }
+        for watcher in jobWatchers { watcher.isInJob = true }
+        return HistoryJob(
+            history: mvcc.pinHistory(), start: start, ranges: jobWatchers.map { ($0.lower, $0.upper) }, settings: settings)
+    }
+
+    /// Passes the changes that a job has found to its watchers, as if a slice had read them.
+    package func finish(_ job: HistoryJob, _ outcome: HistoryJob.Outcome) {
+        mvcc.release(job.history)
+        cancelCompacted()
+        scanCount += 1
+        // The job has skipped the keys of all other watchers.
+        for watcher in lateList.watchers where !watcher.isInJob { watcher.blockedScan = scanCount }
+        for (head, record) in outcome.changes {
+            matches.removeAll(keepingCapacity: true)
+            late.collect(head.key, into: &matches)
+            unsafe hold(head, record.span.bytes, start: job.start)
+        }
+        matches.removeAll(keepingCapacity: true)
+        finishScan(from: job.start, through: outcome.end)
+        for watcher in jobWatchers { watcher.isInJob = false }
+        jobWatchers = []
+        canScan = true
     }
 
     // MARK: States
@@ -88,12 +121,13 @@ extension WatchHub {
             || stream.heldEventCount >= settings.messageRevisionCount
     }
 
-    /// Returns the watcher at which the next scan starts; nil if the streams of all late watchers are full.
+    /// Returns the watcher at which the next scan starts; nil if all late watchers wait for their streams or for a job.
     private func nextToScan() -> Watcher? {
         for _ in 0..<lateList.count {
             if nextLateIndex >= lateList.count { nextLateIndex = 0 }
             let watcher = lateList.watchers[nextLateIndex]
             nextLateIndex += 1
+            if watcher.isInJob { continue }
             if !isFull(watcher.stream) { return watcher }
             if !watcher.held.isEmpty { enqueueEvents(of: watcher) }
         }
@@ -124,6 +158,7 @@ extension WatchHub {
             return true
         }
         matches.removeAll(keepingCapacity: true)
+        sparseRevision = slice.isSparse ? stop : nil
         finishScan(from: start, through: stop.map { $0 - 1 } ?? mvcc.currentRevision)
     }
 
@@ -173,23 +208,27 @@ extension WatchHub {
     }
 }
 
-/// The remaining budget of one slice of a history scan.
-private struct WatchSlice {
-    private var remainingRecordCount: Int
+/// The budget of a history scan.
+struct WatchSlice {
+    private let maxRecordCount: Int
     private var remainingByteCount: Int
     private let maxMatchCount: Int
+    private var recordCount = 0
     var matchCount = 0
 
-    init(_ settings: WatchSettings) {
-        remainingRecordCount = settings.sliceRecordCount
-        remainingByteCount = settings.sliceByteCount
+    /// - Parameter count: Number of slices.
+    init(_ settings: WatchSettings, count: Int = 1) {
+        maxRecordCount = settings.sliceRecordCount * count
+        remainingByteCount = settings.sliceByteCount * count
         maxMatchCount = settings.sliceMatchCount
     }
 
-    var isSpent: Bool { remainingRecordCount <= 0 || remainingByteCount <= 0 || matchCount >= maxMatchCount }
+    var isSpent: Bool { recordCount >= maxRecordCount || remainingByteCount <= 0 || matchCount >= maxMatchCount }
+    /// True if most records had no watcher.
+    var isSparse: Bool { 2 * matchCount < recordCount }
 
     mutating func countRecord(byteCount: Int) {
-        remainingRecordCount -= 1
+        recordCount += 1
         remainingByteCount -= byteCount
     }
 }

@@ -44,6 +44,10 @@ package final class WatchHub {
     /// True if a history scan may find events. False while the streams of all late watchers are full.
     var canScan = false
     var scanCount: UInt64 = 0
+    /// The revision after the last slice, if few records of that slice had a watcher.
+    var sparseRevision: Int64?
+    /// The watchers of the current `HistoryJob`; empty if there is none.
+    var jobWatchers: [Watcher] = []
     /// The compacted revision for which late watchers were last checked.
     var checkedCompaction: Int64 = -1
     var heldByteCount = 0

@@ -28,6 +28,8 @@ package struct WatchSettings: Equatable, Sendable {
     package var sliceByteCount = 256 << 10
     /// Maximum number of matching watches in one slice of a history scan, summed over the records.
     package var sliceMatchCount = 4096
+    /// Number of slices that a `HistoryJob` reads; 0 for no jobs.
+    package var jobSliceCount = 32
     /// Maximum size in bytes of the unsent history events of a stream. History scans skip the watches of a full stream.
     package var heldByteCount = 64 << 10
     /// Maximum number of unsent history events of a stream.

@@ -56,6 +56,8 @@ final class Watcher {
     var held: [WatchEvent] = []
     /// Number of the history scan that this watcher left because its stream was full.
     var blockedScan: UInt64 = 0
+    /// True if the current `HistoryJob` searches for the keys of this watcher.
+    var isInJob = false
 
     /// Indexes in the lists that contain the watcher.
     var indexPosition = 0

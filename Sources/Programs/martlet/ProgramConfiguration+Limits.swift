@@ -121,6 +121,7 @@ extension ProgramConfiguration {
         readRequestSize(flags)
         server.servesGateway = flags.boolean("enable-grpc-gateway")
         server.grpc.maxUnreadByteCount = SystemMemory.byteCount() / 4
+        server.node.responseByteCount = min(server.node.responseByteCount, SystemMemory.byteCount() / 16)
         server.grpc.maxConcurrentStreams = UInt32(clamping: flags.unsigned("max-concurrent-streams"))
         func duration(_ flag: String, _ use: (UInt64) -> Void) {
             if case let time = flags.nanoseconds(flag), time > 0 { use(UInt64(time)) }

@@ -23,6 +23,14 @@ static inline uint8_t *martlet_slice_start(grpc_slice *slice) { return GRPC_SLIC
 
 static inline size_t martlet_slice_length(const grpc_slice *slice) { return GRPC_SLICE_LENGTH(*slice); }
 
+// Returns a slice of any memory that the owner of another slice keeps valid. Both share a reference count.
+static inline grpc_slice martlet_slice_sharing(grpc_slice owner, const void *start, size_t length) {
+    grpc_slice slice = grpc_slice_ref(owner);
+    slice.data.refcounted.bytes = (uint8_t *)start;
+    slice.data.refcounted.length = length;
+    return slice;
+}
+
 static inline grpc_arg martlet_integer_argument(const char *key, int value) {
     grpc_arg argument = {.type = GRPC_ARG_INTEGER, .key = (char *)key};
     argument.value.integer = value;

@@ -5,13 +5,14 @@
 #include <grpc/slice_buffer.h>
 #include <poll.h>
 
+#include <algorithm>
 #include <atomic>
 #include <string>
 
 #include "CGRPCShim.h"
 #include "core_types.h"
 
-// Limits the input of client connections before the gRPC core parses it.
+// Limits the input of client connections before the gRPC core parses it, and divides long writes into chunks.
 //
 // The core creates the HTTP/2 transport of a connection with `grpc_create_chttp2_transport`, which it calls through its
 // procedure linkage table. The definition below therefore replaces the library's own. It wraps the connection's endpoint, which
@@ -49,7 +50,7 @@ public:
 /// An endpoint that forwards input to the core only as far as its limiter admits it.
 ///
 /// The core has at most one outstanding read, and destroys an endpoint only when it has none. A paused endpoint has an
-/// outstanding read, so it exists until it is resumed.
+/// outstanding read, so it exists until it is resumed. The same applies to writes.
 struct martlet_endpoint : grpc_endpoint {
     grpc_endpoint *inner;
     const martlet_input_limiter *limiter;
@@ -65,12 +66,23 @@ struct martlet_endpoint : grpc_endpoint {
     CoreClosure *completion;
     /// Called by the inner endpoint when input has arrived.
     CoreClosure arrival;
+    /// The core's outstanding write, if it is long.
+    struct {
+        grpc_slice_buffer *rest;
+        CoreClosure *completion;
+        int max_frame_size;
+        /// The part that the inner endpoint writes, and the closure that it calls afterwards.
+        grpc_slice_buffer chunk;
+        CoreClosure written;
+    } output;
 };
 
 namespace {
 
 constexpr uintptr_t success = 0;
 constexpr uintptr_t unavailable = 14 << 2;
+/// Maximum length of a write in bytes. Encrypting and sending it takes about a quarter of a millisecond.
+constexpr size_t chunk_length = 384 << 10;
 constexpr char transport_function[] = "_Z28grpc_create_chttp2_transportRKN9grpc_core11ChannelArgsEP13grpc_endpointb";
 
 martlet_endpoint *limited(grpc_endpoint *endpoint) { return static_cast<martlet_endpoint *>(endpoint); }
@@ -168,10 +180,39 @@ void read(
     endpoint->inner->functions->read(endpoint->inner, buffer, &endpoint->arrival, is_urgent, min_progress);
 }
 
+void chunk_written(void *argument, uintptr_t *error) {
+    auto *endpoint = static_cast<martlet_endpoint *>(argument);
+    auto &output = endpoint->output;
+    grpc_slice_buffer_reset_and_unref(&output.chunk);
+    bool is_complete = output.rest->length == 0;
+    if (*error == success && !is_complete && endpoint->limiter->pause_output(endpoint->connection, endpoint)) return;
+    uintptr_t status = *error == success && is_complete ? success : unavailable;
+    output.completion->function(output.completion->argument, &status);
+}
+
+void write_chunk(void *argument) {
+    auto *endpoint = static_cast<martlet_endpoint *>(argument);
+    auto &output = endpoint->output;
+    endpoint->write_count.fetch_add(1, std::memory_order_relaxed);
+    grpc_slice_buffer_move_first(output.rest, std::min(chunk_length, output.rest->length), &output.chunk);
+    output.written = {};
+    output.written.function = chunk_written;
+    output.written.argument = endpoint;
+    endpoint->inner->functions->write(endpoint->inner, &output.chunk, &output.written, nullptr, output.max_frame_size);
+}
+
 void write(grpc_endpoint *self, grpc_slice_buffer *buffer, CoreClosure *completion, void *argument, int max_frame_size) {
-    limited(self)->write_count.fetch_add(1, std::memory_order_relaxed);
-    grpc_endpoint *inner = limited(self)->inner;
-    inner->functions->write(inner, buffer, completion, argument, max_frame_size);
+    martlet_endpoint *endpoint = limited(self);
+    // An argument requests timestamps for the whole write.
+    if (buffer->length <= chunk_length || argument) {
+        endpoint->write_count.fetch_add(1, std::memory_order_relaxed);
+        endpoint->inner->functions->write(endpoint->inner, buffer, completion, argument, max_frame_size);
+        return;
+    }
+    endpoint->output.rest = buffer;
+    endpoint->output.completion = completion;
+    endpoint->output.max_frame_size = max_frame_size;
+    write_chunk(endpoint);
 }
 
 void destroy(grpc_endpoint *self) {
@@ -179,6 +220,7 @@ void destroy(grpc_endpoint *self) {
     endpoint->inner->functions->destroy(endpoint->inner);
     endpoint->limiter->close(endpoint->connection);
     grpc_slice_buffer_destroy(&endpoint->held);
+    grpc_slice_buffer_destroy(&endpoint->output.chunk);
     delete endpoint;
 }
 
@@ -224,6 +266,7 @@ grpc_endpoint *limit(
     endpoint->limiter = limiter;
     endpoint->connection = limiter->open(limiter->context, client_certificates(arguments).c_str());
     grpc_slice_buffer_init(&endpoint->held);
+    grpc_slice_buffer_init(&endpoint->output.chunk);
     return endpoint;
 }
 
@@ -260,3 +303,5 @@ void martlet_endpoint_replace(martlet_endpoint *endpoint, const uint8_t *bytes, 
 void martlet_endpoint_resume(martlet_endpoint *endpoint) {
     martlet_within_core([](void *context) { forward_held(static_cast<martlet_endpoint *>(context)); }, endpoint);
 }
+
+void martlet_endpoint_resume_output(martlet_endpoint *endpoint) { martlet_within_core(write_chunk, endpoint); }

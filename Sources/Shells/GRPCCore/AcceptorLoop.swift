@@ -39,6 +39,9 @@ final class AcceptorLoop {
     /// Idle time in seconds before the system probes whether a client still exists, and between two probes (etcd v3.6
     /// `client/pkg/transport/keepalive_listener.go`).
     private static let keepaliveSeconds: Int32 = 30
+    /// Time in milliseconds after which a connection that accepts no output is closed. Cancelling a call does not release a response
+    /// that is being written. Linux's nine keepalive probes take the same time.
+    private static let writeTimeoutMilliseconds: Int32 = 300_000
 
     init(
         settings: AcceptorSettings, port: GRPCConnectionPort, stopEvent: Int32,
@@ -134,6 +137,7 @@ final class AcceptorLoop {
             ListenAddress.setOption(descriptor, SOL_SOCKET, SO_KEEPALIVE, 1)
             ListenAddress.setOption(descriptor, Int32(IPPROTO_TCP), TCP_KEEPIDLE, Self.keepaliveSeconds)
             ListenAddress.setOption(descriptor, Int32(IPPROTO_TCP), TCP_KEEPINTVL, Self.keepaliveSeconds)
+            ListenAddress.setOption(descriptor, Int32(IPPROTO_TCP), TCP_USER_TIMEOUT, Self.writeTimeoutMilliseconds)
             admit(descriptor, listener: listener)
         }
     }

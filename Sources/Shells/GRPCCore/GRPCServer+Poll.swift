@@ -20,15 +20,19 @@ extension GRPCServer {
         watchWaitingCalls()
         endExpiredCalls(handler)
         startGatheredBatches()
+        endOverdueLoans()
+        inputLimiter.output.resumeNext()
         var completions = completeBatches(handler)
         connectionPort.admitConnections(maxCount: Self.maxConnectionsPerPoll)
-        let mustReturn = completions > 0 || !doneBatches.isEmpty || connectionPort.hasWaitingConnections
+        let mustReturn = completions > 0 || !doneBatches.isEmpty || hasConnectionWork
         let deadline = mustReturn ? 0 : wakeTime(timeoutNanoseconds: timeoutNanoseconds)
         completions += takeEvents(deadline: deadline, handler, waitEnded)
         completions += completeBatches(handler)
         startGatheredBatches()
         return completions
     }
+
+    private var hasConnectionWork: Bool { connectionPort.hasWaitingConnections || !inputLimiter.output.isEmpty }
 
     /// Takes events from the completion queue until it is empty, waiting for the first until `deadline`.
     ///
@@ -52,7 +56,7 @@ extension GRPCServer {
             guard unsafe event.type == GRPC_OP_COMPLETE else {
                 emptyPolls += 1
                 let hasBacklog =
-                    postponesRequests || inputLimiter.hasPausedConnections || connectionPort.hasWaitingConnections
+                    postponesRequests || inputLimiter.hasPausedConnections || hasConnectionWork
                 if !hasBacklog || emptyPolls == Self.emptyPollsPerTurn { break }
                 continue
             }
@@ -135,7 +139,8 @@ extension GRPCServer {
 
     /// Starts to watch for the cancellation and the deadline of unary calls that have been waiting for long.
     private func watchWaitingCalls() {
-        while let first = waitingCalls.first, first.watchAt <= now {
+        // Calls that have ended must not shorten the next wait.
+        while let first = waitingCalls.first, first.watchAt <= now || openSlot(first.call) == nil {
             waitingCalls.removeFirst()
             guard let slot = openSlot(first.call) else { continue }
             watchClose(slot: slot)

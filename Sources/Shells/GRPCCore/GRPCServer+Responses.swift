@@ -11,13 +11,19 @@ extension GRPCServer {
 
     /// Responds to a unary call with a message in two parts: a short prefix, and a body that exists in memory.
     package func respond(to call: CallID, prefix: RawSpan, body: Bytes) {
-        guard let slot = openSlot(call) else { return }
-        guard admitResponse(slot: slot, byteCount: body.count) else {
-            return fail(call, EtcdError(.resourceExhausted, "grpc: too many unread responses"))
-        }
+        guard let slot = admitResponse(to: call, byteCount: body.count, memoryByteCount: body.count) else { return }
         unsafe append(Slices.copy(prefix), slot: slot)
         unsafe append(Slices.copyOrLend(body), slot: slot)
         startResponse(slot: slot, byteCount: prefix.byteCount + body.count)
+    }
+
+    package func respond(to call: CallID, prefix: RawSpan, body: LargeBody) {
+        let bytes = body.bytes
+        guard let slot = admitResponse(to: call, byteCount: bytes.count, memoryByteCount: bytes.memoryByteCount) else { return }
+        if bytes.lentByteCount > 0 { watchLoan(of: call, byteCount: bytes.count) }
+        unsafe append(Slices.copy(prefix), slot: slot)
+        unsafe Slices.lend(body) { unsafe append($0, slot: slot) }
+        startResponse(slot: slot, byteCount: prefix.byteCount + bytes.count)
     }
 
     /// Responds to a unary call with a message of exactly `byteCount` bytes, which `write` writes into the core's memory.

@@ -83,6 +83,8 @@ package final class GRPCServer: CallTransport {
     /// Total size in bytes of the slots' unread responses, and the earliest of their deadlines. Some of these may have been read.
     var unreadByteCount = 0
     var nextUnreadDeadline = UInt64.max
+    /// Deadlines of responses with lent memory. Most of them have been read.
+    var loanDeadlines = Heap<CallDeadline>()
     var health = HealthService()
     /// Statistics of calls, by index in `registered`.
     package internal(set) var counts = GRPCCallCounts()

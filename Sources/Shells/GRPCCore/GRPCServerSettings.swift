@@ -25,6 +25,8 @@ package struct GRPCServerSettings: Sendable {
     /// Time that a client has to read a large response while that limit is exceeded: a number of nanoseconds, and more for its size.
     package var readTimeoutNanoseconds: UInt64 = 5_000_000_000
     package var minReadBytesPerSecond = 1e6
+    /// Time in nanoseconds that a client has to read a response with lent memory, in addition to the time for its size.
+    package var loanTimeoutNanoseconds: UInt64 = 300_000_000_000
     /// Minimum time in milliseconds between two pings of a client (`--grpc-keepalive-min-time`).
     package var keepaliveMinTimeMilliseconds: Int32 = 5000
     /// Idle time of a connection in milliseconds before the server pings the client (`--grpc-keepalive-interval`).

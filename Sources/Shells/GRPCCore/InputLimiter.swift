@@ -37,6 +37,7 @@ final class InputLimiter: @unchecked Sendable {
     private static let turnRange = 4
 
     let limits: FrameLimits
+    let output: OutputQueue
     private let waker: GRPCWaker
     /// Nil if the server does not support TLS.
     private let certificates: CertificateStore?
@@ -51,6 +52,7 @@ final class InputLimiter: @unchecked Sendable {
 
     init(limits: FrameLimits, waker: GRPCWaker, certificates: CertificateStore? = nil) {
         self.limits = limits
+        output = OutputQueue(waker: waker)
         turnLimit = Atomic(max(1, limits.turnNanoseconds / Self.turnRange))
         self.certificates = certificates
         self.waker = waker
@@ -164,5 +166,6 @@ final class InputLimiter: @unchecked Sendable {
     func close() {
         state.withLock { $0.isClosed = true }
         while resumeNext(now: .max) {}
+        output.close()
     }
 }

@@ -41,6 +41,9 @@ final class LimitedConnection {
                 guard let endpoint = unsafe endpoint else { unreachable("a pause without an endpoint") }
                 return unsafe LimitedConnection.from(connection).pause(endpoint) ? 1 : 0
             },
+            pause_output: { connection, endpoint in
+                unsafe LimitedConnection.from(connection).limiter.output.append(UInt(bitPattern: endpoint)) ? 1 : 0
+            },
             finish: { connection, endpoint in
                 unsafe LimitedConnection.from(connection).finish(endpoint)
             },

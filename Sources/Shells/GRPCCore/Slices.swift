@@ -47,6 +47,16 @@ enum Slices {
         return unsafe slice
     }
 
+    /// Creates a slice for each part of a body. The body is retained until the core has released all of them.
+    static func lend(_ body: LargeBody, _ take: (grpc_slice) -> Void) {
+        let owner = unsafe grpc_slice_new_with_user_data(
+            nil, 0, { unsafe Unmanaged<LargeBody>.fromOpaque($0!).release() }, Unmanaged.passRetained(body).toOpaque())
+        unsafe body.bytes.forEachPart { part in
+            if part.count > 0 { unsafe take(martlet_slice_sharing(owner, part.baseAddress, part.count)) }
+        }
+        unsafe grpc_slice_unref(owner)
+    }
+
     /// Keeps an array alive until the core has sent it.
     private final class LentBytes {
         let bytes: Bytes

@@ -232,9 +232,10 @@ final class ReplicaLoop {
 extension ReplicaLoop: ReplicaEnvironment {
     func run(_ job: LogJob) { logThread.submit(job) }
     func run(_ job: CommitJob) { storeThread.submit(job) }
-    func run(_ job: ReadJob) { if case .range = job { rangeThread.submit(job) } else { readThread.submit(job) } }
+    func run(_ job: ReadJob) { if job.isShort { rangeThread.submit(job) } else { readThread.submit(job) } }
     func run(_ job: PasswordJob) { passwordThread.submit(job) }
     func run(_ job: InstallJob) { installThread.submit(job) }
+    func completion(_ result: JobResult) -> @Sendable () -> Void { { [mailbox] in mailbox.put(.completed(result)) } }
     func send(_ messages: [RaftMessage]) { peers.send(messages) }
 
     func sendSnapshot(_ snapshot: StoreSnapshot, _ message: RaftMessage, to member: MemberID, _ token: RequestToken) {

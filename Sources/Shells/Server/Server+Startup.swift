@@ -33,6 +33,9 @@ extension Server {
 
     private func runLoop(_ whenReady: @escaping () -> Void) throws -> Result<Void, ServerError> {
         log.info("starting a Martlet server", metadata: configuration.logFields)
+        // Closed last, because responses refer to its file.
+        var node: Node?
+        defer { node?.close() }
         let certificates = try openClientCertificates()
         let tls = try certificates.map { try TLSHandlers($0, as: .server) }
         let server = try GRPCServer(
@@ -62,7 +65,7 @@ extension Server {
             state.clientURLs = clientListeners.filter(\.servesGRPC).map(\.url)
         }
         let opened = try open(disk, peerSettings)
-        defer { opened.node.close() }
+        node = opened.node
         peers.start(identity: opened.node.peerIdentity)
         let endpoints = [("client", certificates), ("peer", peerCertificates)]
         let loop = ReplicaLoop(

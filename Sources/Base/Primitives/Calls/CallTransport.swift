@@ -14,6 +14,9 @@ package protocol CallTransport: AnyObject {
     /// Responds to a unary call. The message consists of a short prefix, which is copied, and a body.
     func respond(to call: CallID, prefix: RawSpan, body: Bytes)
 
+    /// Responds to a unary call with a large body. By default, the body is copied.
+    func respond(to call: CallID, prefix: RawSpan, body: LargeBody)
+
     /// Ends any call with an error. The client receives the text unchanged.
     func fail(_ call: CallID, _ error: EtcdError)
 
@@ -65,6 +68,10 @@ package protocol CallTransport: AnyObject {
 }
 
 extension CallTransport {
+    package func respond(to call: CallID, prefix: RawSpan, body: LargeBody) {
+        respond(to: call, prefix: prefix, body: body.joined())
+    }
+
     /// Returns a copy of the first value of a request header; nil if there is none or the call has ended.
     package func metadata(_ call: CallID, _ key: StaticString) -> Bytes? {
         var copy: Bytes?

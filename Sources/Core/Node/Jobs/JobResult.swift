@@ -2,6 +2,7 @@ package import BoltStore
 package import EtcdMessages
 package import MVCC
 package import Primitives
+package import Watch
 
 /// The result of a job, for `Node.complete`. Large contents are stored indirectly.
 package enum JobResult: Sendable {
@@ -13,6 +14,13 @@ package enum JobResult: Sendable {
     indirect case committed(BoltCommitter.Outcome, CommitTiming)
     /// Slices of a range were read, or have failed with this error.
     indirect case rangeRead(RangeJob, MVCCError?)
+    indirect case rangeChunkRead(RangeJob, MVCCError?)
+    /// The transport no longer uses a `LargeResponse`.
+    case responseReleased(RequestToken)
+    /// Past events were searched for watches.
+    indirect case historyRead(HistoryJob, Result<HistoryJob.Outcome, MVCCError>)
+    /// Records were searched for a compaction.
+    indirect case compactionRead(CompactionScan, Result<CompactionBatch, MVCCError>)
     /// A hash was computed, in this time in nanoseconds.
     indirect case hashed(HashJob, Result<EncodedResponse, EtcdError>, nanoseconds: UInt64)
     /// A chunk of a client's snapshot was read.

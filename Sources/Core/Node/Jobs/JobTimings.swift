@@ -42,7 +42,7 @@ package struct JobTimings {
             case .backend: hashes.observe(nanoseconds: nanoseconds)
             case .keys: revisionHashes.observe(nanoseconds: nanoseconds)
             }
-        case .passwordHashed, .rangeRead, .snapshotRead, .snapshotPrepared, .disposed, .failed: break
+        default: break
         }
     }
 }

@@ -3,12 +3,25 @@ internal import EtcdMessages
 package import MVCC
 package import Primitives
 internal import Store
+package import Watch
 
 /// A read from an immutable view of the store that takes too long for the loop thread.
 package enum ReadJob: Sendable {
     case range(RangeJob)
+    /// A part of a chunk of a streamed range.
+    case rangeChunk(RangeJob)
+    case history(HistoryJob)
+    case compaction(CompactionScan)
     case hash(HashJob)
     case snapshot(SnapshotRead)
+
+    /// True if the job takes only milliseconds, and may run in any order with other jobs.
+    package var isShort: Bool {
+        switch self {
+        case .range, .rangeChunk, .history, .compaction: true
+        case .hash, .snapshot: false
+        }
+    }
 
     /// Reads, on any thread.
     ///
@@ -16,6 +29,9 @@ package enum ReadJob: Sendable {
     package func run(stopwatch: () -> UInt64 = { 0 }) -> JobResult {
         switch self {
         case .range(let job): return .rangeRead(job, job.run())
+        case .rangeChunk(let job): return .rangeChunkRead(job, job.run())
+        case .history(let job): return .historyRead(job, Result(catching: job.run))
+        case .compaction(let scan): return .compactionRead(scan, Result(catching: scan.run))
         case .hash(let job):
             let start = stopwatch()
             let result = job.run()
@@ -35,15 +51,24 @@ package struct RangeJob: Sendable {
     let range: PinnedRange
     let slice: RangeBudget
     /// Start time of the range, by the stopwatch of `NodeMeasurements`.
-    let start: UInt64
+    var start: UInt64 = 0
+    /// Number of records in the response at which the job ends early.
+    var maxRecordCount = Int.max
     /// True if the range needs more than one job.
     var isLarge = false
+    /// The range's part of the budget for responses, in bytes.
+    var reservedByteCount = 0
+
+    /// Approximate maximum of the bytes that the job adds to the response.
+    var maxByteCount: Int { Self.sliceCount * slice.byteCount }
 
     /// Reads the slices. Returns nil unless the range has failed.
     fileprivate func run() -> MVCCError? {
         do throws(MVCCError) {
+            var budget = slice
             for _ in 0..<Self.sliceCount {
-                if try range.step(budget: slice) { break }
+                budget.recordCount = maxRecordCount - Int(range.cursor.recordCount)
+                guard budget.recordCount > 0, try !range.step(budget: budget) else { break }
             }
             return nil
         } catch {

@@ -33,8 +33,10 @@ package final class RangeStreams: Component {
             return request
         }
 
+        /// Number of records up to the end of the next chunk.
+        var maxRecordCount: Int { Int(sentRecordCount) + chunkRecordCount }
         /// Number of records that the next chunk can still take.
-        var remainingRecordCount: Int { chunkRecordCount - Int(cursor.recordCount - sentRecordCount) }
+        var remainingRecordCount: Int { maxRecordCount - Int(cursor.recordCount) }
 
         /// Removes and returns the complete chunk, and starts the next one. Its maximum number of records doubles after
         /// a short chunk and halves after a long one.
@@ -128,7 +130,7 @@ package final class RangeStreams: Component {
 
     var nextDeadline: UInt64 { active.isEmpty ? .max : 0 }
 
-    /// Advances each incomplete chunk by one slice.
+    /// Advances each incomplete chunk by one slice, and continues it in a job if that is not enough.
     func step() {
         guard !active.isEmpty else { return }
         let tokens = active
@@ -144,16 +146,28 @@ package final class RangeStreams: Component {
     }
 
     private func advance(_ stream: Stream, _ token: RequestToken) throws(MVCCError) {
-        var budget = RangeBudget.slice
+        var budget = state.settings.rangeSlice
         budget.recordCount = stream.remainingRecordCount
-        let isDone = try state.mvcc.step(&stream.cursor, budget: budget)
+        var isDone = stream.cursor.isDone
+        if !isDone, budget.recordCount > 0 { isDone = try state.mvcc.step(&stream.cursor, budget: budget) }
         if isDone, let sorted = stream.takeSortedRequest() {
             stream.cursor = try state.mvcc.openRange(sorted)
             active.append(token)
             return
         }
         stream.isChunkReady = isDone || stream.remainingRecordCount <= 0
-        if stream.isChunkReady { state.emit(.streamReady(token)) } else { active.append(token) }
+        if stream.isChunkReady { return state.emit(.streamReady(token)) }
+        let range = state.mvcc.pin(stream.cursor.take())
+        state.emit(.read(.rangeChunk(RangeJob(token: token, range: range, slice: budget, maxRecordCount: stream.maxRecordCount))))
+    }
+
+    /// Continues a stream after a job. The view is released, because the client may take any time to read the chunk.
+    func read(_ job: RangeJob, _ error: MVCCError?) {
+        state.mvcc.release(job.range)
+        guard let stream = streams[job.token] else { return }
+        if let error { return fail(job.token, error) }
+        stream.cursor = job.range.cursor.take()
+        active.append(job.token)
     }
 
     private func fail(_ token: RequestToken, _ error: MVCCError) {

@@ -1,6 +1,5 @@
 internal import Apply
 package import Auth
-internal import DequeModule
 package import EtcdMessages
 internal import MVCC
 internal import Membership
@@ -11,19 +10,13 @@ internal import Store
 /// Serves reads. Linearizable reads wait for Raft's read index, which needs no messages if this is the only member
 /// (etcd v3.6 `server/etcdserver/read/read.go`).
 package final class Reads: Component {
-    /// Maximum number of large ranges that are read at a time. More would not finish sooner, but each needs memory for
-    /// its response. With only one, all others would wait for the largest.
-    private static let maxLargeRangeCount = 4
-
     private let state: NodeState
     private let leadership: Leadership
     private var pending = PendingReads()
-    /// Number of large ranges whose job is in progress.
-    private var largeRangeCount = 0
-    /// Large ranges that wait for their next job.
-    private var waitingRanges: Deque<RangeJob> = []
+    private let longRanges: LongRanges
 
-    init(_ state: NodeState, leadership: Leadership) {
+    init(_ state: NodeState, leadership: Leadership, longRanges: LongRanges) {
+        self.longRanges = longRanges
         self.state = state
         self.leadership = leadership
     }
@@ -197,57 +190,14 @@ package final class Reads: Component {
             // A job would cost more than it saves if one more slice is sufficient.
             if !isDone, cursor.isHalfDone { isDone = try state.mvcc.step(&cursor, budget: slice) }
             if isDone {
-                finish(cursor, token, start: start)
+                state.measureRange(cursor, token, start: start)
+                state.respond(token, .success(cursor.response))
             } else {
-                let job = RangeJob(token: token, range: state.mvcc.pin(cursor), slice: slice, start: start)
-                state.emit(.read(.range(job)))
+                longRanges.add(cursor, token, start: start)
             }
         } catch {
-            fail(token, error, start: start)
+            state.rejectRange(token, error, start: start)
         }
-    }
-
-    /// Responds to a range that has ended, or continues it.
-    func rangeRead(_ job: RangeJob, _ error: MVCCError?) {
-        if job.isLarge { largeRangeCount -= 1 }
-        if let error {
-            state.mvcc.release(job.range)
-            fail(job.token, error, start: job.start)
-        } else if job.range.cursor.isDone {
-            state.mvcc.release(job.range)
-            finish(job.range.cursor, job.token, start: job.start)
-        } else if job.isLarge {
-            waitingRanges.prepend(job)
-        } else {
-            waitingRanges.append(job)
-        }
-        guard largeRangeCount < Self.maxLargeRangeCount, var next = waitingRanges.popFirst() else { return }
-        next.isLarge = true
-        largeRangeCount += 1
-        state.emit(.read(.range(next)))
-    }
-
-    private func finish(_ cursor: borrowing RangeCursor, _ token: RequestToken, start: UInt64) {
-        if let time = state.measurements.rangeEnded(succeeded: true, since: start) {
-            let response = SlowRequest.Response(
-                revision: cursor.headerRevision, byteCount: cursor.bodyByteCount, keyCount: cursor.recordCount)
-            reportSlow(token, nanoseconds: time, .success(response))
-        }
-        state.respond(token, .success(cursor.response))
-    }
-
-    private func fail(_ token: RequestToken, _ error: MVCCError, start: UInt64) {
-        if let time = state.measurements.rangeEnded(succeeded: false, since: start) {
-            reportSlow(token, nanoseconds: time, .failure(error.etcdError))
-        }
-        state.reject(token, error.etcdError)
-    }
-
-    private func reportSlow(
-        _ token: RequestToken, nanoseconds: UInt64, _ response: Result<SlowRequest.Response, EtcdError>
-    ) {
-        let slow = SlowRequest(request: .range(token), nanoseconds: nanoseconds, response: response)
-        state.emit(.event(.slowRequest(slow)))
     }
 
     /// Checks the permissions of a read when it is executed.

@@ -99,7 +99,15 @@ package final class Watches: Component {
             state.stop(.mvcc(error))
             return
         }
+        if let job = hub.beginJob() { state.emit(.read(.history(job))) }
         for stream in hub.takeAnnounced() { state.emit(.streamReady(RequestToken(rawValue: stream.rawValue))) }
+    }
+
+    func read(_ job: HistoryJob, _ result: Result<HistoryJob.Outcome, MVCCError>) {
+        switch result {
+        case .success(let outcome): hub.finish(job, outcome)
+        case .failure(let error): state.stop(.mvcc(error))
+        }
     }
 
     func storeReplaced() { hub.restore(from: state.mvcc) }

@@ -3,6 +3,7 @@ internal import EtcdMessages
 internal import MVCC
 internal import Primitives
 internal import Raft
+internal import Store
 
 /// Removes compacted revisions in slices, and proposes automatic compactions (`--auto-compaction-retention`).
 final class Compactions: Component {
@@ -26,9 +27,12 @@ final class Compactions: Component {
     private var nextSlice: UInt64 = 0
     /// Number of records that the compaction may still visit before it pauses.
     private var remainingBatchCount: Int
+    /// Identifies the store whose records a job reads; nil if there is no job.
+    private var scannedStore: ObjectIdentifier?
 
-    /// Maximum number of records that a slice visits. This takes about 0.3 ms.
-    private static let sliceCount = 100
+    /// Maximum numbers of records and bytes that a job reads. The loop thread removes these records in about 0.3 ms.
+    private static let jobRecordCount = 1000
+    private static let jobByteCount = 4 << 20
 
     init(_ state: NodeState, backend: Backend, proposals: Proposals) {
         self.state = state
@@ -46,13 +50,15 @@ final class Compactions: Component {
         waiters.append(Waiter(token: token, response: response, revision: revision))
     }
 
+    private var canCompact: Bool { state.mvcc.hasPendingCompaction && scannedStore == nil }
+
     var nextDeadline: UInt64 {
-        min(autoCompactor?.nextDeadline ?? .max, state.mvcc.hasPendingCompaction ? nextSlice : .max)
+        min(autoCompactor?.nextDeadline ?? .max, canCompact ? nextSlice : .max)
     }
 
     func step() {
         proposeAutomaticCompaction()
-        if state.mvcc.hasPendingCompaction, state.now >= nextSlice { compact() }
+        if canCompact, state.now >= nextSlice { compact() }
         if !waiters.isEmpty { completeRequests() }
     }
 
@@ -76,11 +82,29 @@ final class Compactions: Component {
     /// Advances the current compaction by one slice. Other work continues between the slices of a batch. Each batch is
     /// followed by a pause.
     private func compact() {
+        let (mvcc, sliceCount) = (state.mvcc, state.settings.compactionSliceCount)
+        guard mvcc.hasCompactedRecords, remainingBatchCount > sliceCount else {
+            return advance { () throws(MVCCError) in try mvcc.compactionStep(budget: min(remainingBatchCount, sliceCount)) }
+        }
+        scannedStore = ObjectIdentifier(state.store)
+        let scan = mvcc.beginCompactionScan(recordCount: min(remainingBatchCount, Self.jobRecordCount), byteCount: Self.jobByteCount)
+        state.emit(.read(.compaction(scan)))
+    }
+
+    /// Removes the records that a job has found, unless a snapshot has replaced their store.
+    func read(_ scan: CompactionScan, _ result: Result<CompactionBatch, MVCCError>) {
+        state.store.release(scan.view)
+        guard scannedStore.take() == ObjectIdentifier(state.store) else { return }
+        advance { () throws(MVCCError) in state.mvcc.remove(try result.get()) }
+    }
+
+    /// - Parameter slice: Returns the number of visited records.
+    private func advance(_ slice: () throws(MVCCError) -> Int) {
         let mvcc = state.mvcc
         do throws(MVCCError) {
             let start = state.measurements.stopwatch()
             let (isOfIndex, compactionCount) = (mvcc.compactsIndexNext, mvcc.counts.compactionCount)
-            let visitedCount = try mvcc.compactionStep(budget: min(remainingBatchCount, Self.sliceCount))
+            let visitedCount = try slice()
             remainingBatchCount -= max(1, visitedCount)
             state.measurements.compactionStepped(
                 ofIndex: isOfIndex, isLast: mvcc.counts.compactionCount != compactionCount, since: start)

@@ -46,6 +46,9 @@ typedef struct martlet_input_limiter {
     ptrdiff_t (*admit)(void *connection, const uint8_t *bytes, size_t count, uint32_t write_count);
     /// Postpones the remaining input until `martlet_endpoint_resume` is called. Returns 0 to close the connection instead.
     int (*pause)(void *connection, martlet_endpoint *endpoint);
+    /// Postpones the rest of a write until `martlet_endpoint_resume_output` is called. Returns 0 to fail the write instead. Unlike
+    /// the other functions, it may be called while one of them runs.
+    int (*pause_output)(void *connection, martlet_endpoint *endpoint);
     /// Called once when the connection ends, before the core is notified. May call `martlet_endpoint_replace`.
     void (*finish)(void *connection, martlet_endpoint *endpoint);
     /// Frees the state of a connection.
@@ -58,6 +61,9 @@ typedef struct martlet_input_limiter {
 /// Returns 1 if the core's connections pass through this library, otherwise 0. This requires that the program's own
 /// definition of `grpc_create_chttp2_transport` replaces the core's.
 int martlet_limits_input(void);
+
+/// Sends the next chunk of a postponed write.
+void martlet_endpoint_resume_output(martlet_endpoint *endpoint);
 
 /// Returns 1 if the client has closed the connection, even if not all of its input has been read, otherwise 0.
 int martlet_endpoint_has_closed_peer(martlet_endpoint *endpoint);

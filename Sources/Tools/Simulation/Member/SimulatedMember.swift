@@ -48,6 +48,7 @@ final class SimulatedMember {
     /// True if `commit` is set. Testing `commit` itself would copy it after every event.
     private var isCommitting = false
     private var reads: [ReadJob] = []
+    private let releases = JobResults()
     private var installerJobs: [InstallJob] = []
     private var passwordJobs: [PasswordJob] = []
     private let healthResponses = HTTPResponses()
@@ -384,7 +385,7 @@ final class SimulatedMember {
     }
 
     private func takeEffects() {
-        repeat { takeNodeEffects() } while transport.deliver(to: replica.services)
+        repeat { takeNodeEffects() } while transport.deliver(to: replica.services) || releases.deliver(to: node)
     }
 
     private func takeNodeEffects() {
@@ -421,6 +422,7 @@ extension SimulatedMember: ReplicaEnvironment {
     func run(_ job: ReadJob) { reads.append(job) }
     func run(_ job: PasswordJob) { passwordJobs.append(job) }
     func run(_ job: InstallJob) { installerJobs.append(job) }
+    func completion(_ result: JobResult) -> @Sendable () -> Void { { [releases] in releases.add(result) } }
     func send(_ messages: [RaftMessage]) { outgoing.messages += messages }
 
     func sendSnapshot(_ snapshot: StoreSnapshot, _ message: RaftMessage, to member: MemberID, _ token: RequestToken) {

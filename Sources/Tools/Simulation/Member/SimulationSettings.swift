@@ -45,6 +45,7 @@ package struct SimulationSettings: Equatable, Sendable {
         settings.messageRevisionCount = 5
         settings.sliceRecordCount = 10
         settings.sliceMatchCount = 10
+        settings.jobSliceCount = 0
         settings.heldByteCount = 2000
         settings.heldEventCount = 5
         return settings

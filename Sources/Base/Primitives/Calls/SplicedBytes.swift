@@ -1,0 +1,58 @@
+/// A byte string whose long parts are not copied. These loans refer to memory that the creator keeps valid.
+///
+/// ```
+/// copied     a b c . . . d e . . . f
+/// loans           [  1  ]   [  2  ]
+/// ```
+package struct SplicedBytes: Sendable {
+    /// `@unchecked Sendable`: lent memory does not change.
+    @safe
+    private struct Loan: @unchecked Sendable {
+        /// Number of copied bytes before the loan.
+        let offset: Int
+        let bytes: UnsafeRawBufferPointer
+    }
+
+    /// Approximate memory in bytes that describes a loan, here and in the gRPC core.
+    private static let loanOverheadByteCount = 200
+
+    /// The bytes between the loans. They may only be appended to.
+    package var copied: Bytes = []
+    private var loans: [Loan] = []
+    package private(set) var lentByteCount = 0
+
+    package init() {}
+
+    package var count: Int { copied.count + lentByteCount }
+
+    /// Memory in bytes that is needed to send the string.
+    package var memoryByteCount: Int { copied.count + loans.count * Self.loanOverheadByteCount }
+
+    /// Appends bytes that stay valid and unchanged as long as the string is used.
+    package mutating func append(lent bytes: UnsafeRawBufferPointer) {
+        unsafe loans.append(Loan(offset: copied.count, bytes: bytes))
+        lentByteCount += bytes.count
+    }
+
+    /// Visits the parts in order. Their addresses are valid as long as the string exists unchanged.
+    package func forEachPart(_ visit: (UnsafeRawBufferPointer) -> Void) {
+        unsafe copied.withUnsafeBytes { copied in
+            var start = 0
+            for loan in loans {
+                unsafe visit(UnsafeRawBufferPointer(rebasing: copied[start..<loan.offset]))
+                unsafe visit(loan.bytes)
+                start = loan.offset
+            }
+            unsafe visit(UnsafeRawBufferPointer(rebasing: copied[start...]))
+        }
+    }
+
+    /// Returns the whole string.
+    package func joined() -> Bytes {
+        if loans.isEmpty { return copied }
+        var bytes = Bytes()
+        bytes.reserveCapacity(count)
+        unsafe forEachPart { unsafe bytes.append(contentsOf: $0) }
+        return bytes
+    }
+}
