@@ -116,7 +116,7 @@ let package = Package(
         core("Store", ["BoltStore", "Environment", "Primitives"]),
         core("WriteAheadLog", ["Checksums", "EtcdMessages", "Environment", "Primitives"]),
         core("Snapshots", ["Checksums", "EtcdMessages", "Environment", "Primitives"]),
-        core("MVCC", ["Checksums", "EtcdMessages", "Primitives", "Store"]),
+        core("MVCC", ["Checksums", "Environment", "EtcdMessages", "Primitives", "Store"]),
         core(
             "Watch",
             ["EtcdMessages", "MVCC", "Primitives", .product(name: "DequeModule", package: "swift-collections")]),

@@ -6,7 +6,7 @@
 
 static uint32_t tables[8][256];
 
-__attribute__((constructor)) static void fill_tables(void) {
+__attribute__((constructor(200))) static void fill_tables(void) {
     for (uint32_t byte = 0; byte < 256; byte++) {
         uint32_t crc = byte;
         for (int bit = 0; bit < 8; bit++) crc = crc & 1 ? crc >> 1 ^ POLYNOMIAL : crc >> 1;
@@ -32,13 +32,42 @@ uint32_t martlet_crc32c_portable(uint32_t crc, const void *bytes, size_t count) 
 #if defined(__x86_64__)
 #include <nmmintrin.h>
 
+// The instruction takes three cycles, but one can start in each cycle. Three lanes of this many bytes are therefore computed at once.
+enum { LANE = 448 };
+
+// The effect of a lane of zeros on each byte of the state.
+static uint32_t lane_tables[4][256];
+
+__attribute__((constructor(201))) static void fill_lane_tables(void) {
+    static const uint8_t zeros[LANE];
+    for (int position = 0; position < 4; position++)
+        for (uint32_t byte = 0; byte < 256; byte++)
+            lane_tables[position][byte] = ~martlet_crc32c_portable(~(byte << 8 * position), zeros, LANE);
+}
+
+static uint32_t after_lane(uint64_t state) {
+    return lane_tables[0][state & 0xff] ^ lane_tables[1][state >> 8 & 0xff] ^ lane_tables[2][state >> 16 & 0xff]
+        ^ lane_tables[3][state >> 24 & 0xff];
+}
+
+static uint64_t word_at(const uint8_t *at) {
+    uint64_t word;
+    memcpy(&word, at, 8);
+    return word;
+}
+
 __attribute__((target("sse4.2"))) static uint32_t with_instruction(uint32_t crc, const uint8_t *at, size_t count) {
     uint64_t wide = ~crc;
-    for (; count >= 8; at += 8, count -= 8) {
-        uint64_t word;
-        memcpy(&word, at, 8);
-        wide = _mm_crc32_u64(wide, word);
+    for (; count >= 3 * LANE; at += 3 * LANE, count -= 3 * LANE) {
+        uint64_t second = 0, third = 0;
+        for (int offset = 0; offset < LANE; offset += 8) {
+            wide = _mm_crc32_u64(wide, word_at(at + offset));
+            second = _mm_crc32_u64(second, word_at(at + LANE + offset));
+            third = _mm_crc32_u64(third, word_at(at + 2 * LANE + offset));
+        }
+        wide = after_lane(after_lane(wide) ^ second) ^ third;
     }
+    for (; count >= 8; at += 8, count -= 8) wide = _mm_crc32_u64(wide, word_at(at));
     uint32_t narrow = (uint32_t)wide;
     for (; count > 0; at++, count--) narrow = _mm_crc32_u8(narrow, *at);
     return ~narrow;

@@ -1,5 +1,5 @@
 internal import Environment
-internal import Primitives
+package import Primitives
 
 /// A file in bbolt's format, open for reading and writing.
 ///
@@ -62,6 +62,9 @@ package final class BoltFile {
         file.wasRenamed(to: path)
         checksums?.file.wasRenamed(to: ChecksumFile.path(for: path))
     }
+
+    /// Identifies the newest state: its transaction ID, and the checksum of its meta page, which covers all pages (`ChecksumFile`).
+    package var stateID: Bytes { Bytes(bigEndian: root.transaction) + Bytes(bigEndian: root.checksum) }
 
     /// Maximum size of the file while it is open, in bytes: the address space reserved for it.
     package var greatestByteCount: Int { pages.mapping.reservedByteCount }

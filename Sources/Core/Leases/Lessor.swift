@@ -18,24 +18,22 @@ package final class Lessor {
     package init(store: Store, minTTLSeconds: Int64 = 2) throws(StoreError) {
         self.store = store
         self.minTTLSeconds = minTTLSeconds
-        var records: [Bytes] = []
+        let decoder = MessageDecoder()
+        var problem: String?
         try store.scan(.lease, from: [], to: nil) { _, value in
-            records.append(Bytes(copying: value))
-            return true
+            problem = restore(try? decoder.decode(LeaseRecord.self, value))
+            return problem == nil
         }
-        for record in records {
-            guard let record = try? LeaseRecord(decoding: record), record.id != 0 else {
-                throw .corrupt("a record in bucket lease is malformed")
-            }
-            let id = LeaseID(record.id)
-            guard table.index(of: id) == nil else {
-                throw .corrupt("bucket lease has two records of lease \(id)")
-            }
-            _ = table.insert(
-                Lease(
-                    id: id, grantedTTLSeconds: max(record.ttl, minTTLSeconds),
-                    checkpointedTTLSeconds: record.remainingTTL))
-        }
+        if let problem { throw .corrupt(problem) }
+    }
+
+    /// Adds a stored lease. Returns the reason if it is invalid.
+    private func restore(_ record: LeaseRecord?) -> String? {
+        guard let record, record.id != 0 else { return "a record in bucket lease is malformed" }
+        let id = LeaseID(record.id)
+        guard table.index(of: id) == nil else { return "bucket lease has two records of lease \(id)" }
+        _ = table.insert(Lease(id: id, grantedTTLSeconds: max(record.ttl, minTTLSeconds), checkpointedTTLSeconds: record.remainingTTL))
+        return nil
     }
 
     // MARK: Reading

@@ -82,10 +82,10 @@ struct StoredKeyValue {
         var position = 0
         while position < record.byteCount {
             let start = position
-            guard let tag = Self.varint(record, &position) else { return nil }
+            guard let tag = record.varint(at: &position) else { return nil }
             switch (tag >> 3, tag & 7) {
             case (1, 2), (5, 2):
-                guard let length = Self.varint(record, &position), length <= record.byteCount - position else {
+                guard let length = record.varint(at: &position), length <= record.byteCount - position else {
                     return nil
                 }
                 let content = position..<position + Int(length)
@@ -97,7 +97,7 @@ struct StoredKeyValue {
                     valueField = start..<position
                 }
             case (2, 0), (3, 0), (4, 0), (6, 0):
-                guard let number = Self.varint(record, &position) else { return nil }
+                guard let number = record.varint(at: &position) else { return nil }
                 set(tag >> 3, Int64(bitPattern: number), field: start..<position)
             default:
                 return nil
@@ -118,18 +118,5 @@ struct StoredKeyValue {
             lease = number
             leaseField = range
         }
-    }
-
-    private static func varint(_ record: RawSpan, _ position: inout Int) -> UInt64? {
-        var number: UInt64 = 0
-        var shift: UInt64 = 0
-        while shift < 64, position < record.byteCount {
-            let byte = unsafe record.unsafeLoad(fromByteOffset: position, as: UInt8.self)
-            position += 1
-            number |= UInt64(byte & 0x7F) << shift
-            if byte < 0x80 { return number }
-            shift += 7
-        }
-        return nil
     }
 }

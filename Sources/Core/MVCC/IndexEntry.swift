@@ -9,7 +9,12 @@ struct KeyChange: Equatable, Sendable {
 
     let main: Int64
     /// The sub revision, followed by the flag for a lease and the flag for a deletion (lowest bit).
-    private let subAndMarks: UInt64
+    let subAndMarks: UInt64
+
+    init(main: Int64, subAndMarks: UInt64) {
+        self.main = main
+        self.subAndMarks = subAndMarks
+    }
 
     /// - Precondition: `revision.sub` is between 0 and `greatestSub`.
     init(_ revision: Revision, isTombstone: Bool, hasLease: Bool) {

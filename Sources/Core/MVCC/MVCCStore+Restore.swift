@@ -1,17 +1,20 @@
+internal import Checksums
+internal import Environment
 internal import EtcdMessages
 internal import Primitives
 internal import Store
 
 extension MVCCStore {
-    /// Builds the index from the records, and schedules an unfinished compaction again (etcd v3.6
+    /// Loads or builds the index, and schedules an unfinished compaction again (etcd v3.6
     /// `server/storage/mvcc/kvstore.go`).
     ///
     /// - Parameter report: Called regularly with the progress.
-    func restore(_ report: (RestoreProgress) -> Void) throws(MVCCError) {
+    func restore(_ saved: consuming IndexFile?, _ report: (RestoreProgress) -> Void) throws(MVCCError) {
         let finished = try compactRevision(MetaKey.finishedCompactRevision)
         let scheduled = try compactRevision(MetaKey.scheduledCompactRevision)
-        try restoreIndex(report)
         compactedRevision = finished ?? -1
+        if let saved = saved.take() { try loadIndex(saved, report) }
+        if indexOrigin == .rebuilt { try buildIndex(report) }
         // A compaction by etcd before 3.5.16 may have removed the newest records, because it did not keep a deletion at
         // the compacted revision.
         if !Canary.revisionBackAfterCompaction.isChosen {
@@ -40,8 +43,47 @@ extension MVCCStore {
         }
     }
 
-    private func restoreIndex(_ report: (RestoreProgress) -> Void) throws(MVCCError) {
+    /// Returns the current index for saving; nil during a compaction, while it differs from the records.
+    package var indexFile: IndexFile? {
+        hasPendingCompaction ? nil : IndexFile(index: index, compactedRevision: compactedRevision)
+    }
+
+    /// Uses a saved index, unless it is stale.
+    ///
+    /// If the database has changed, the compaction and the writes since then are applied to the index. The result is used only if
+    /// the older records match it, because anything may have happened to the database.
+    private func loadIndex(_ saved: consuming IndexFile, _ report: (RestoreProgress) -> Void) throws(MVCCError) {
+        // A loaded index has no later change than this.
+        let savedRevision = saved.index.root.stableSince
+        var loaded = exchange(&saved.index, with: KeyIndex())
+        if saved.storeState == store.committedState {
+            (index, indexOrigin, currentRevision) = (loaded, .loaded, max(1, savedRevision))
+            return
+        }
+        var position: Bytes? = compactedRevision > saved.compactedRevision ? [] : nil
+        while let next = position { position = loaded.compactLeaf(at: next, main: compactedRevision).next }
+        let expected = RecordDigest(loaded)
+        var found = RecordDigest()
+        try scanChanges(report) { change, key, fields in
+            if change.main <= savedRevision {
+                found.add(change, key: key)
+            } else if found == expected {
+                loaded.append(change, to: Bytes(copying: key), createRevision: fields.createRevision, version: fields.version)
+            }
+        }
+        if found == expected { (index, indexOrigin) = (loaded, .updated) }
+    }
+
+    private func buildIndex(_ report: (RestoreProgress) -> Void) throws(MVCCError) {
         var builder = KeyIndexBuilder()
+        try scanChanges(report) { builder.add($0, key: $1, createRevision: $2.createRevision, version: $2.version) }
+        index = builder.build()
+    }
+
+    /// Visits all records with their keys, and advances the current revision to the last one.
+    private func scanChanges(
+        _ report: (RestoreProgress) -> Void, _ visit: (KeyChange, RawSpan, StoredKeyValue) -> Void
+    ) throws(MVCCError) {
         var progress = RestoreProgress(totalByteCount: store.sizeInUseByteCount)
         try store.scanRecords(from: [], to: nil) { (key, value) throws(StoreError) in
             let record = try BucketRecord(key: key, value: value)
@@ -51,17 +93,15 @@ extension MVCCStore {
             guard revision.main <= KeyChange.greatestMain, (0...KeyChange.greatestSub).contains(revision.sub) else {
                 throw .corrupt("revision \(revision) is out of bounds")
             }
-            builder.add(
+            visit(
                 KeyChange(revision, isTombstone: record.isTombstone, hasLease: record.fields.lease != 0),
-                key: value.extracting(record.fields.key), createRevision: record.fields.createRevision,
-                version: record.fields.version)
+                value.extracting(record.fields.key), record.fields)
             currentRevision = max(currentRevision, revision.main)
             progress.recordCount += 1
             progress.byteCount += key.byteCount + value.byteCount
             if progress.recordCount % RestoreProgress.reportInterval == 0 { report(progress) }
             return true
         }
-        index = builder.build()
     }
 
     /// Attaches all keys to their leases, in key order. Called at startup, because the lease records do not contain the
@@ -90,81 +130,37 @@ package struct RestoreProgress: Equatable, Sendable {
     static let reportInterval = 10_000
 }
 
-/// Builds an index from entries in key order.
-struct KeyIndexLoader {
-    /// Initial number of entries in a node: three quarters of its capacity, to leave space for new keys.
-    private static let leafCount = IndexNode.leafCapacity * 3 / 4
-    private static let branchCount = IndexNode.branchCapacity * 3 / 4
+/// The source of the index at startup.
+package enum IndexOrigin: Sendable {
+    /// The index file belonged to the state of the database.
+    case loaded
+    /// The index file belonged to an earlier state.
+    case updated
+    /// The index file was missing, damaged or stale.
+    case rebuilt
+}
 
-    private var leaves: [IndexNode] = []
-    /// The separators between each two adjacent leaves.
-    private var separators: [Bytes] = []
-    private var leaf = IndexNode()
+/// A checksum of the keys, revisions and flags of records that does not depend on their order.
+private struct RecordDigest: Equatable {
+    private var sum: UInt64 = 0
 
-    /// Adds an entry. Its key must sort after all keys added before.
-    mutating func append(_ key: Bytes, _ entry: IndexEntry) {
-        let byteCount = leaf.keys.byteCount + key.count
-        if leaf.count == Self.leafCount || (leaf.count > 0 && byteCount > IndexNode.capacityByteCount) {
-            separators.append(IndexNode.separator(leaf.keys[leaf.count - 1], key))
-            leaves.append(leaf)
-            leaf = IndexNode()
-            leaf.keys.reserve(IndexNode.leafCapacity)
-            leaf.entries.reserveCapacity(IndexNode.leafCapacity)
+    init() {}
+
+    init(_ index: KeyIndex) {
+        index.visit(from: [], to: nil) { (leaf, position) throws(Never) in
+            let keys = leaf.keys.bytes
+            let key = unsafe keys.span.bytes.extracting(leaf.keys.range(of: position))
+            for change in leaf.entries[position].past { add(change, key: key) }
+            add(leaf.entries[position].newest, key: key)
+            return true
         }
-        leaf.keys.insert(key, at: leaf.keys.count)
-        leaf.entries.append(entry)
-        leaf.stableSince = max(leaf.stableSince, entry.newest.main)
     }
 
-    /// Returns the index of all added entries.
-    consuming func finish() -> KeyIndex {
-        var nodes = leaves + [leaf]
-        while nodes.count > 1 { (nodes, separators) = Self.branches(of: nodes, separators) }
-        return KeyIndex(root: nodes[0])
-    }
-
-    /// Creates the branches above `nodes`.
-    ///
-    /// - Returns: The branches, and the separators between them.
-    private static func branches(of nodes: [IndexNode], _ separators: [Bytes]) -> ([IndexNode], [Bytes]) {
-        var above: [IndexNode] = []
-        var separatorsAbove: [Bytes] = []
-        var branch = IndexNode()
-        for (index, node) in nodes.enumerated() {
-            if index > 0 {
-                let separator = separators[index - 1]
-                let byteCount = branch.keys.byteCount + separator.count
-                let isFull = branch.count == branchCount || byteCount > IndexNode.capacityByteCount
-                if isFull, branch.count >= 2 {
-                    above.append(branch)
-                    separatorsAbove.append(separator)
-                    branch = IndexNode()
-                } else {
-                    branch.keys.insert(separator, at: branch.keys.count)
-                }
-            }
-            branch.children.append(node)
-            branch.liveCounts.append(node.liveCount)
-        }
-        if branch.count == 1, let last = above.last, let separator = separatorsAbove.popLast() {
-            // A branch has at least two children. If the last branch has only one, it takes a child from its left
-            // sibling, or is merged into it.
-            if last.count > 2 {
-                separatorsAbove.append(last.keys[last.keys.count - 1])
-                last.keys.remove(at: last.keys.count - 1)
-                branch.keys.insert(separator, at: 0)
-                branch.children.insert(last.children.removeLast(), at: 0)
-                branch.liveCounts.insert(last.liveCounts.removeLast(), at: 0)
-                above.append(branch)
-            } else {
-                last.keys.insert(separator, at: last.keys.count)
-                last.children += branch.children
-                last.liveCounts += branch.liveCounts
-            }
-        } else {
-            above.append(branch)
-        }
-        for branch in above { branch.stableSince = branch.children.reduce(0) { max($0, $1.stableSince) } }
-        return (above, separatorsAbove)
+    mutating func add(_ change: KeyChange, key: RawSpan) {
+        var crc = CRC32C()
+        unsafe key.withUnsafeBytes { unsafe crc.update($0) }
+        var revision = SeededEntropy(seed: UInt64(change.main))
+        var mixer = SeededEntropy(seed: revision.next() ^ change.subAndMarks ^ UInt64(crc.value) << 32)
+        sum &+= mixer.next()
     }
 }

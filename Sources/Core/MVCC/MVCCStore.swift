@@ -6,7 +6,7 @@ package import Store
 /// readable until a compaction removes it.
 ///
 /// The records are in the backend's `key` bucket, byte for byte as etcd stores them. The index from keys to revisions
-/// is in memory; each start rebuilds it in one pass over the records.
+/// is in memory; a start loads it from an `IndexFile`, or rebuilds it from the records.
 ///
 /// Only the event loop uses this object. Only the applier writes, one log entry at a time. The result of a write
 /// depends only on the request, the records and the existing leases, so that all members compute the same state.
@@ -15,6 +15,7 @@ package final class MVCCStore: RangeSource {
     /// Settings for responses. They do not affect the stored data.
     package var settings: MVCCSettings
     var index = KeyIndex()
+    package internal(set) var indexOrigin = IndexOrigin.rebuilt
 
     /// The main revision of the newest write; 1 before the first write.
     package internal(set) var currentRevision: Int64 = 1
@@ -27,15 +28,15 @@ package final class MVCCStore: RangeSource {
     /// The changes made by the last write, in order. The watch hub reads them.
     package internal(set) var lastChanges: [RecordChange] = []
 
-    /// Opens a store and builds the index. This reads all records once.
+    /// Opens a store. This reads all records once, unless `savedIndex` belongs to the state of its file.
     ///
     /// - Throws: `.store` if a record cannot be read or is malformed.
     package init(
-        store: Store, settings: MVCCSettings = MVCCSettings(), report: (RestoreProgress) -> Void = { _ in }
+        store: Store, settings: MVCCSettings = MVCCSettings(), savedIndex: consuming IndexFile? = nil, report: (RestoreProgress) -> Void = { _ in }
     ) throws(MVCCError) {
         self.store = store
         self.settings = settings
-        try restore(report)
+        try restore(savedIndex.take(), report)
     }
 
     /// Replaces `old` after a snapshot from the leader was installed. Keeps the counters and settings of `old`.

@@ -11,11 +11,30 @@ struct PackedKeys: Sendable {
     private(set) var bytes: Bytes = []
     private var ends: [UInt32] = []
 
+    init() {}
+
+    /// Returns nil unless the keys are strictly ascending.
+    ///
+    /// - Precondition: The ends do not decrease, and the last one is the number of bytes.
+    init?(bytes: Bytes, ends: [UInt32]) {
+        self.bytes = bytes
+        self.ends = ends
+        let isSorted = unsafe bytes.withUnsafeBytes { [self] all in
+            ends.indices.dropFirst().allSatisfy {
+                unsafe compareBytes(.init(rebasing: all[range(of: $0 - 1)]), .init(rebasing: all[range(of: $0)])) < 0
+            }
+        }
+        guard isSorted else { return nil }
+    }
+
     var count: Int { ends.count }
     var byteCount: Int { bytes.count }
 
     @inline(__always)
     private func start(of index: Int) -> Int { index == 0 ? 0 : Int(ends[index - 1]) }
+
+    /// Returns the position of a key in `bytes`.
+    func range(of index: Int) -> Range<Int> { start(of: index)..<Int(ends[index]) }
 
     /// Returns a copy of the key at `index`.
     subscript(index: Int) -> Bytes {

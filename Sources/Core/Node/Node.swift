@@ -36,6 +36,7 @@ package final class Node {
     package let leases: LeaseKeeper
     package let users: Users
     package let backend: Backend
+    package let indexCheckpoints: IndexCheckpoints
     package let defragmentation: Defragmentation
     package let clientSnapshots: ClientSnapshots
     private let clock: RaftClock
@@ -63,6 +64,7 @@ package final class Node {
         clock = RaftClock(state, peers: peers)
         leadership = Leadership(state, peers: peers)
         backend = Backend(state)
+        indexCheckpoints = IndexCheckpoints(state, backend: backend)
         defragmentation = Defragmentation(state, backend: backend)
         snapshotRecords = SnapshotRecords(state, lastIndex: snapshotIndex, forcedIndex: forcedSnapshotIndex)
         clientSnapshots = ClientSnapshots(state, backend: backend)
@@ -94,7 +96,7 @@ package final class Node {
             replication,
             // Work that depends on applied entries.
             compactions, reads, longRanges, rangeStreams, clientSnapshots, peerSnapshots, backend, defragmentation,
-            snapshotRecords, snapshotInstaller, versions, publication, members, watches, users,
+            snapshotRecords, snapshotInstaller, versions, publication, members, watches, users, indexCheckpoints,
         ]
     }
 
@@ -181,6 +183,7 @@ package final class Node {
         case .snapshotRead(let token, let result): clientSnapshots.read(token, result)
         case .passwordHashed(let number, let outcome): users.completed(number, outcome)
         case .snapshotPrepared(let prepared): snapshotInstaller.prepared(prepared)
+        case .indexSaved(let error): indexCheckpoints.written(error)
         case .disposed: break
         // No response that depends on the job is sent (ordering rule 5).
         case .failed(let error): state.stop(error)

@@ -16,6 +16,8 @@ package enum NodeEvent: Equatable, Sendable {
     case snapshotRejected(String)
     /// A snapshot from the leader was installed. Contains the index of its last entry.
     case snapshotInstalled(LogIndex)
+    /// The key index could not be saved for this reason.
+    case indexNotSaved(String)
     /// A request about users or roles succeeded.
     case userChange(UserChange)
     /// A client sent a wrong password for this user.

@@ -274,6 +274,9 @@ package final class Store {
         committingTableCount = 0
     }
 
+    /// Identifies the contents of the file after the last commit.
+    package var committedState: Bytes { file.stateID }
+
     /// True if a commit is running or has failed.
     package var isCommitting: Bool { file.isCommitting }
 

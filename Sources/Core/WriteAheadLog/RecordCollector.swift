@@ -45,6 +45,12 @@ struct RecordCollector {
             start: start, encodedMetadata: encodedMetadata)
     }
 
+    /// Index of the last entry that is not collected.
+    var lastUnneededIndex: UInt64 { retention == .none ? .max : start.index }
+
+    /// Notes an entry up to that index. It replaced all entries after it, so they are discarded. (etcd v3.6 would keep them.)
+    mutating func addUnneededEntry() { entries.removeAll() }
+
     /// Adds a record.
     ///
     /// - Throws: `RecordError` if the record is invalid.
@@ -100,13 +106,8 @@ struct RecordCollector {
         {
             throw RecordError(problem: "a configuration change without data")
         }
-        guard retention != .none else { return }
+        guard entry.index > lastUnneededIndex else { return addUnneededEntry() }
         let entry = retention == .withoutData ? entry.withDigest : entry
-        guard entry.index > start.index else {
-            // This entry replaced all entries after it, so they are discarded. (etcd v3.6 would keep them.)
-            entries.removeAll()
-            return
-        }
         let position = entry.index - start.index - 1
         guard position <= UInt64(entries.count) else {
             throw RecordError(problem: "\(describe(entry)) instead of entry \(start.index + UInt64(entries.count) + 1)")

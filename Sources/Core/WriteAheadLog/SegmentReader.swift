@@ -65,6 +65,25 @@ struct SegmentReader {
         return .record(record)
     }
 
+    /// Skips the next records as long as they are loaded, intact, and plain entries up to an index. Returns false if there are none.
+    mutating func skipEntries(through index: UInt64) -> Bool {
+        guard recordCount >= 2, offset >= windowOffset, var crc else { return false }
+        let (window, first) = (window, offset)
+        let bytes = unsafe window.span.bytes
+        while case let start = offset - windowOffset + FrameLength.byteCount, start <= bytes.byteCount {
+            let word = unsafe bytes.unsafeLoadUnaligned(fromByteOffset: start - FrameLength.byteCount, as: UInt64.self)
+            guard let length = FrameLength(encoded: word.littleEndian), length.paddedByteCount <= bytes.byteCount - start else { break }
+            let record = bytes.extracting(start..<start + length.recordByteCount)
+            guard let entry = PlainEntry(record), entry.index <= index else { break }
+            unsafe record.extracting(entry.dataOffset...).withUnsafeBytes { unsafe crc.update($0) }
+            guard crc.value == entry.crc else { break }
+            self.crc = crc
+            offset += FrameLength.byteCount + length.paddedByteCount
+            recordCount += 1
+        }
+        return offset > first
+    }
+
     func corrupt(_ problem: String) -> WALError {
         .corrupt(segment: name, offset: offset, problem: problem)
     }

@@ -157,6 +157,7 @@ package enum WALReader {
         _ reader: inout SegmentReader, into collector: inout RecordCollector
     ) throws(WALError) -> Bool {
         while true {
+            if reader.skipEntries(through: collector.lastUnneededIndex) { collector.addUnneededEntry() }
             let offset = reader.offset
             switch try reader.next() {
             case .end: return false

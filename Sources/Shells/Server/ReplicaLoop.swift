@@ -178,7 +178,10 @@ final class ReplicaLoop {
         // A stopped node cannot process calls or commit.
         if node.isStopped { return server.drain(replica.services, timeoutNanoseconds: 0) }
         let freezeCount = node.backend.freeze()
-        while !node.backend.isCommitted(freezeCount: freezeCount), failure == nil, clock.monotonicNanoseconds() < end {
+        node.indexCheckpoints.begin()
+        while !node.backend.isCommitted(freezeCount: freezeCount) || node.indexCheckpoints.isWaiting, failure == nil,
+            clock.monotonicNanoseconds() < end
+        {
             turn()
         }
         server.drain(replica.services, timeoutNanoseconds: 0)

@@ -222,6 +222,7 @@ extension Server {
                 "cluster-id": "\(node.clusterID)",
                 "applied-index": .stringConvertible(node.raft.log.appliedIndex.rawValue),
                 "current-revision": .stringConvertible(node.mvcc.currentRevision), "took": "\(took)",
+                "key-index": "\(node.mvcc.indexOrigin)",
             ])
         return opened
     }

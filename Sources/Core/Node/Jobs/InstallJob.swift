@@ -1,13 +1,15 @@
 internal import Apply
 package import Environment
+package import MVCC
 internal import Store
 
-/// File operations of installing a snapshot from the leader, except those on the log.
+/// Long operations on the files next to the database, mostly to install a snapshot from the leader.
 ///
 /// The jobs must run in order: a disposal may remove a file whose name is used again by a later snapshot.
 package enum InstallJob: Sendable {
     case prepare(SnapshotPreparation)
     case dispose(StoreDisposal)
+    case saveIndex(IndexFile, storePath: String)
 
     /// Runs the job, on any thread but the loop's.
     package func run(disk: any Disk) -> JobResult {
@@ -16,6 +18,13 @@ package enum InstallJob: Sendable {
         case .dispose(let disposal):
             disposal.run(disk: disk)
             return .disposed
+        case .saveIndex(let file, let storePath):
+            do throws(DiskError) {
+                try file.write(disk: disk, storePath: storePath)
+                return .indexSaved(nil)
+            } catch {
+                return .indexSaved(error)
+            }
         }
     }
 }

@@ -1,4 +1,5 @@
 package import BoltStore
+package import Environment
 package import EtcdMessages
 package import MVCC
 package import Primitives
@@ -29,6 +30,8 @@ package enum JobResult: Sendable {
     indirect case passwordHashed(UInt64, PasswordJob.Outcome)
     /// A snapshot from the leader was opened or rejected.
     indirect case snapshotPrepared(PreparedSnapshot)
+    /// The key index was saved, or not because of this error.
+    indirect case indexSaved(DiskError?)
     /// Resources were released.
     case disposed
     /// The job failed. The member stops, because the job cannot be retried safely (ordering rule 5).

@@ -70,7 +70,8 @@ struct NodeOpening {
     func open(
         now: UInt64, unixNanoseconds: Int64, notes: [String], _ report: (RestoreProgress) -> Void
     ) throws(NodeError) -> Node.Opened {
-        let applier = try StoreOpening(disk: disk, settings: settings).openApplier(store, report)
+        let hasIndexFile = (try? disk.exists(IndexFile.path(of: settings.storePath))) == true
+        let applier = try StoreOpening(disk: disk, settings: settings).openApplier(store, usesIndexFile: hasIndexFile, report)
         var log = try openLog()
         try check(log)
         var notes = notes + addressSpaceNotes + truncationNotes(log)

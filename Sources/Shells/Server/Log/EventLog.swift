@@ -40,6 +40,7 @@ struct EventLog {
         case .defragmentation(let report): defragmentationLog.note(report, of: node)
         case .snapshotRejected(let reason):
             logger.warning("rejected a snapshot from the leader", metadata: ["reason": "\(reason)"])
+        case .indexNotSaved(let reason): logger.warning("failed to save the key index", metadata: ["error": "\(reason)"])
         case .snapshotInstalled(let index):
             logger.info("applied snapshot", metadata: ["snapshot-index": .stringConvertible(index.rawValue)])
         case .skippedDefragmentation:
