@@ -76,7 +76,7 @@ final class TestMember {
                 node: opened.node, transport: transport, certificates: transport, settings: serviceSettings)
         case .gRPC:
             let server = try GRPCServer(methods: EtcdMethod.registrations, settings: GRPCServerSettings())
-            let acceptor = try Acceptor(settings: AcceptorSettings(), port: server.connectionPort)
+            let acceptor = try Acceptor(settings: AcceptorSettings(), ports: [server.connectionPort])
             let port = try acceptor.listen(on: ListenAddress(host: "127.0.0.1", port: 0))
             try acceptor.start()
             (transport, self.server, self.acceptor) = (nil, server, acceptor)

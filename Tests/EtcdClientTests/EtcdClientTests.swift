@@ -63,7 +63,7 @@ import Testing
                 GRPCMethod(path: Self.range, kind: .unary), GRPCMethod(path: Self.watch, kind: .bidirectional),
                 GRPCMethod(path: Self.snapshot, kind: .serverStream),
             ], settings: .init())
-        let acceptor = try Acceptor(settings: .init(), port: server.connectionPort)
+        let acceptor = try Acceptor(settings: .init(), ports: [server.connectionPort])
         let port = try acceptor.listen(on: ListenAddress(host: "127.0.0.1", port: 0))
         try acceptor.start()
         // The client uses the other thread, so that the server stays on the thread that created it.

@@ -48,7 +48,7 @@ import Testing
         }
         let server = try GRPCServer(methods: [], settings: .init())
         let sink = Sink()
-        let acceptor = try Acceptor(settings: .init(), port: server.connectionPort)
+        let acceptor = try Acceptor(settings: .init(), ports: [server.connectionPort])
         let port = try acceptor.listen(
             on: ListenAddress(host: "127.0.0.1", port: 0),
             serving: AcceptedProtocols(servesGRPC: true, sink: sink))
@@ -87,7 +87,7 @@ import Testing
         }
         let server = try GRPCServer(methods: [], settings: .init())
         let sink = Sink()
-        let acceptor = try Acceptor(settings: .init(), port: server.connectionPort)
+        let acceptor = try Acceptor(settings: .init(), ports: [server.connectionPort])
         let port = try acceptor.listen(
             on: ListenAddress(host: "127.0.0.1", port: 0),
             serving: AcceptedProtocols(servesGRPC: true, sink: sink, acceptsTLS: true, acceptsPlain: false))
@@ -244,7 +244,7 @@ import Testing
 
     @Test func listeningByNameOnAllAddressesAndOnAUsedPort() throws {
         let server = try GRPCServer(methods: [], settings: .init())
-        let acceptor = try Acceptor(settings: .init(), port: server.connectionPort)
+        let acceptor = try Acceptor(settings: .init(), ports: [server.connectionPort])
         let named = try acceptor.listen(on: ListenAddress(host: "localhost", port: 0))
         let everywhere = try acceptor.listen(on: ListenAddress(parsing: "[::]:0"))
         try acceptor.start()
@@ -253,7 +253,7 @@ import Testing
             connection.write("x")
             #expect(connection.readToEnd() == [])
         }
-        let second = try Acceptor(settings: .init(), port: server.connectionPort)
+        let second = try Acceptor(settings: .init(), ports: [server.connectionPort])
         #expect(throws: GRPCError.system(call: "bind", errorNumber: EADDRINUSE)) {
             try second.listen(on: ListenAddress(host: "127.0.0.1", port: named))
         }
@@ -268,12 +268,12 @@ import Testing
         let address = ListenAddress.unixSocket(path: path)
         #expect(address.description == path)
         let server = try GRPCServer(methods: [], settings: .init())
-        let acceptor = try Acceptor(settings: .init(), port: server.connectionPort)
+        let acceptor = try Acceptor(settings: .init(), ports: [server.connectionPort])
         try acceptor.listen(on: address)
         var status = stat()
         #expect(lstat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFSOCK)
         // A socket that a killed server left behind is replaced, but not another file.
-        let second = try Acceptor(settings: .init(), port: server.connectionPort)
+        let second = try Acceptor(settings: .init(), ports: [server.connectionPort])
         try second.listen(on: address)
         second.close()
         #expect(lstat(path, &status) != 0)
@@ -297,11 +297,11 @@ import Testing
         let server = try GRPCServer(methods: [], settings: .init())
         var settings = AcceptorSettings()
         settings.sharesPorts = true
-        let first = try Acceptor(settings: settings, port: server.connectionPort)
+        let first = try Acceptor(settings: settings, ports: [server.connectionPort])
         let port = try first.listen(on: ListenAddress(host: "127.0.0.1", port: 0))
-        let second = try Acceptor(settings: settings, port: server.connectionPort)
+        let second = try Acceptor(settings: settings, ports: [server.connectionPort])
         #expect(try second.listen(on: ListenAddress(host: "127.0.0.1", port: port)) == port)
-        let third = try Acceptor(settings: .init(), port: server.connectionPort)
+        let third = try Acceptor(settings: .init(), ports: [server.connectionPort])
         #expect(throws: GRPCError.self) { try third.listen(on: ListenAddress(host: "127.0.0.1", port: port)) }
         for acceptor in [first, second, third] { acceptor.close() }
         server.close()

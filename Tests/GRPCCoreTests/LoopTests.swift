@@ -137,7 +137,7 @@ import Testing
         for _ in 0..<20 {
             let server = try GRPCServer(methods: TestMethod.methods, settings: .init())
             let handler = TestHandler(server: server, seen: Mutexed(Seen()))
-            let acceptor = try Acceptor(settings: .init(), port: server.connectionPort)
+            let acceptor = try Acceptor(settings: .init(), ports: [server.connectionPort])
             let port = try acceptor.listen(on: ListenAddress(host: "127.0.0.1", port: 0))
             try acceptor.start()
             let client = GRPCClientChannel(ListenAddress(host: "127.0.0.1", port: port))
@@ -162,7 +162,7 @@ import Testing
 
     @Test func aConnectionAfterTheShutdownIsClosed() throws {
         let server = try GRPCServer(methods: [], settings: .init())
-        let acceptor = try Acceptor(settings: .init(), port: server.connectionPort)
+        let acceptor = try Acceptor(settings: .init(), ports: [server.connectionPort])
         let port = try acceptor.listen(on: ListenAddress(host: "127.0.0.1", port: 0))
         try acceptor.start()
         server.close()

@@ -35,7 +35,7 @@ final class TestServer: Sendable {
             let server: GRPCServer
             do throws(GRPCError) {
                 server = try GRPCServer(methods: TestMethod.methods, settings: settings)
-                let acceptor = try Acceptor(settings: acceptorSettings, port: server.connectionPort)
+                let acceptor = try Acceptor(settings: acceptorSettings, ports: [server.connectionPort])
                 let port = try acceptor.listen(on: ListenAddress(host: "127.0.0.1", port: 0))
                 try acceptor.start()
                 started.update { $0 = .success(Started(waker: server.waker, acceptor: acceptor, port: port)) }

@@ -68,7 +68,7 @@ final class TestServer {
             }
         }
         grpc = try GRPCServer(methods: [], settings: .init())
-        acceptor = try Acceptor(settings: .init(), port: grpc.connectionPort)
+        acceptor = try Acceptor(settings: .init(), ports: [grpc.connectionPort])
         self.port = try acceptor.listen(
             on: ListenAddress(host: "127.0.0.1", port: 0),
             serving: AcceptedProtocols(servesGRPC: true, sink: http.sink(port)))

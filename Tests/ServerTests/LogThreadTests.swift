@@ -22,7 +22,7 @@ import WriteAheadLog
         settings.segmentByteCount = 4096
         let writer = try WALWriter.create(disk: disk, directory: "/wal", metadata: WALMetadata(), settings: settings)
         disk.inject(fault, atNext: operation)
-        let mailbox = LoopMailbox(waker: server.waker)
+        let mailbox = LoopMailbox(wake: server.waker.wake)
         let thread = LogThread(
             writer: writer, disk: disk, mailbox: mailbox, clock: SimulatedClock(),
             logger: Logger(label: "test"))

@@ -32,6 +32,12 @@ package struct Histogram: Sendable {
         sum += value
     }
 
+    /// Adds the values of a histogram with the same buckets.
+    package mutating func merge(_ other: Histogram) {
+        counts = zip(counts, other.counts).map(&+)
+        sum += other.sum
+    }
+
     /// Adds a duration to a histogram in seconds.
     package mutating func observe(nanoseconds: UInt64) {
         observe(Double(nanoseconds) / 1e9)

@@ -51,16 +51,16 @@ package struct AcceptedProtocols: Sendable {
 /// `@unchecked Sendable`: `listeners` changes only before the thread starts.
 package final class Acceptor: @unchecked Sendable {
     private let settings: AcceptorSettings
-    private let port: GRPCConnectionPort
+    private let ports: [GRPCConnectionPort]
     private let stopEvent: Int32
     private var listeners: [(descriptor: Int32, address: ListenAddress, serves: AcceptedProtocols)] = []
     private var thread: pthread_t?
     private var isClosed = false
 
-    /// Creates an acceptor that gives gRPC connections to `port`.
-    package init(settings: AcceptorSettings, port: GRPCConnectionPort) throws(GRPCError) {
+    /// Creates an acceptor that gives gRPC connections to the ports in turn.
+    package init(settings: AcceptorSettings, ports: [GRPCConnectionPort]) throws(GRPCError) {
         self.settings = settings
-        self.port = port
+        self.ports = ports
         stopEvent = martlet_event_create()
         guard stopEvent >= 0 else {
             isClosed = true
@@ -87,7 +87,7 @@ package final class Acceptor: @unchecked Sendable {
     package func start() throws(GRPCError) {
         assertAlways(thread == nil && !isClosed, "an acceptor was started twice")
         let loop = try AcceptorLoop(
-            settings: settings, port: port, stopEvent: stopEvent,
+            settings: settings, ports: ports, stopEvent: stopEvent,
             listeners: Dictionary(uniqueKeysWithValues: listeners.map { ($0.descriptor, $0.serves) }))
         let context = unsafe Unmanaged.passRetained(loop)
         var thread = pthread_t()

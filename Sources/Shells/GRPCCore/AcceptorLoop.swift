@@ -21,7 +21,8 @@ final class AcceptorLoop {
     }
 
     private let settings: AcceptorSettings
-    private let port: GRPCConnectionPort
+    private let ports: [GRPCConnectionPort]
+    private var nextPort = 0
     private let stopEvent: Int32
     private let listeners: [Int32: AcceptedProtocols]
     private let maxDescriptor: Int32
@@ -44,11 +45,11 @@ final class AcceptorLoop {
     private static let writeTimeoutMilliseconds: Int32 = 300_000
 
     init(
-        settings: AcceptorSettings, port: GRPCConnectionPort, stopEvent: Int32,
+        settings: AcceptorSettings, ports: [GRPCConnectionPort], stopEvent: Int32,
         listeners: [Int32: AcceptedProtocols]
     ) throws(GRPCError) {
         self.settings = settings
-        self.port = port
+        self.ports = ports
         self.stopEvent = stopEvent
         self.listeners = listeners
         if let chosen = settings.maxDescriptor {
@@ -185,7 +186,8 @@ final class AcceptorLoop {
         if !(isSecure ? serves.acceptsTLS : serves.acceptsPlain) {
             reject(descriptor, speaking: .unknown)
         } else if isGRPC, serves.servesGRPC {
-            port.take(descriptor: descriptor, listener: connection.listener, isSecure: isSecure)
+            ports[nextPort].take(descriptor: descriptor, listener: connection.listener, isSecure: isSecure)
+            nextPort = (nextPort + 1) % ports.count
         } else if let sink = serves.sink {
             sink.take(descriptor: descriptor, speaking: speaks)
         } else {

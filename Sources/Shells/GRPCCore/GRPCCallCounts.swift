@@ -34,6 +34,19 @@ package struct GRPCCallCounts: Sendable {
     package private(set) var receivedByteCount: UInt64 = 0
     package private(set) var sentByteCount: UInt64 = 0
 
+    /// Adds the statistics of another server with the same methods.
+    package mutating func merge(_ other: GRPCCallCounts) {
+        receivedByteCount &+= other.receivedByteCount
+        sentByteCount &+= other.sentByteCount
+        for (index, method) in other.methods.enumerated() {
+            methods[index].startedCount &+= method.startedCount
+            methods[index].receivedCount &+= method.receivedCount
+            methods[index].sentCount &+= method.sentCount
+            methods[index].handlingTime.merge(method.handlingTime)
+            methods[index].endedCounts = zip(methods[index].endedCounts, method.endedCounts).map(&+)
+        }
+    }
+
     mutating func add(_ method: GRPCMethod) {
         methods.append(Method(path: method.path, kind: method.kind))
     }

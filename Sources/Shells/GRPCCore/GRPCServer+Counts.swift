@@ -1,5 +1,6 @@
 internal import CGRPC
 package import Primitives
+internal import Synchronization
 
 /// Statistics of calls. A call that is rejected before it counts as started does not count as ended either.
 extension GRPCServer {
@@ -7,7 +8,7 @@ extension GRPCServer {
     @inline(__always)
     func countStart(slot: Int) {
         slots[slot].flags.insert(.isCounted)
-        counts.started(slots[slot].registration)
+        lockedCounts.withLock { $0.started(slots[slot].registration) }
         if settings.measuresHandling { slots[slot].startTime = martlet_monotonic_now() }
     }
 
@@ -17,29 +18,29 @@ extension GRPCServer {
         guard slots[slot].flags.contains(.isCounted) else { return }
         slots[slot].flags.remove(.isCounted)
         let method = slots[slot].registration
-        counts.ended(method, status: status)
+        lockedCounts.withLock { $0.ended(method, status: status) }
         if settings.measuresHandling {
-            counts.took(method, nanoseconds: martlet_monotonic_now() &- slots[slot].startTime)
+            lockedCounts.withLock { $0.took(method, nanoseconds: martlet_monotonic_now() &- slots[slot].startTime) }
         }
     }
 }
 
 /// Calls of other transports count like gRPC calls of the same method.
 extension GRPCServer: CallCounter {
-    package func countStart(of method: MethodIndex) { counts.started(method.rawValue) }
+    package func countStart(of method: MethodIndex) { lockedCounts.withLock { $0.started(method.rawValue) } }
 
     package func countReceived(_ method: MethodIndex, byteCount: Int) {
-        counts.received(method.rawValue, byteCount: byteCount)
+        lockedCounts.withLock { $0.received(method.rawValue, byteCount: byteCount) }
     }
 
     package func countSent(_ method: MethodIndex, byteCount: Int) {
-        counts.sent(method.rawValue, byteCount: byteCount)
+        lockedCounts.withLock { $0.sent(method.rawValue, byteCount: byteCount) }
     }
 
     package func countEnd(of method: MethodIndex, _ status: StatusCode, start: UInt64) {
-        counts.ended(method.rawValue, status: status.rawValue)
+        lockedCounts.withLock { $0.ended(method.rawValue, status: status.rawValue) }
         if settings.measuresHandling {
-            counts.took(method.rawValue, nanoseconds: martlet_monotonic_now() &- start)
+            lockedCounts.withLock { $0.took(method.rawValue, nanoseconds: martlet_monotonic_now() &- start) }
         }
     }
 }

@@ -36,13 +36,16 @@ extension GRPCServer {
         deadlines.insert(CallDeadline(time: time, call: callID(ofSlot: slot)))
     }
 
-    /// Ends the calls whose deadline has passed.
-    func endExpiredCalls<Handler: CallHandler>(_ handler: Handler) {
+    /// Ends the calls whose deadline has passed, and returns their number.
+    func endExpiredCalls<Handler: CallHandler>(_ handler: Handler) -> Int {
+        var count = 0
         while let first = deadlines.min, first.time <= now {
             deadlines.removeMin()
             guard let slot = openSlot(first.call) else { continue }
             if isHandlers(slot: slot) { handler.callEnded(first.call) }
             fail(first.call, EtcdError(.deadlineExceeded, "context deadline exceeded"))
+            count += 1
         }
+        return count
     }
 }

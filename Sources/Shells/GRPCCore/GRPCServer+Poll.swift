@@ -1,5 +1,6 @@
 internal import CGRPC
 package import Primitives
+internal import Synchronization
 
 extension GRPCServer {
     /// Waits for an event, a waker or the timeout, and then handles events for about `turnNanoseconds`. Returns the number of
@@ -18,11 +19,11 @@ extension GRPCServer {
         beginTurn()
         armPostponedRequests()
         watchWaitingCalls()
-        endExpiredCalls(handler)
+        var completions = endExpiredCalls(handler)
         startGatheredBatches()
         endOverdueLoans()
         inputLimiter.output.resumeNext()
-        var completions = completeBatches(handler)
+        completions += completeBatches(handler)
         connectionPort.admitConnections(maxCount: Self.maxConnectionsPerPoll)
         let mustReturn = completions > 0 || !doneBatches.isEmpty || hasConnectionWork
         let deadline = mustReturn ? 0 : wakeTime(timeoutNanoseconds: timeoutNanoseconds)
@@ -194,7 +195,7 @@ extension GRPCServer {
             return
         }
         let outcome = received.withMessage(limit: settings.maxReceiveMessageByteCount) { message in
-            counts.received(slots[slot].registration, byteCount: message.byteCount)
+            lockedCounts.withLock { $0.received(slots[slot].registration, byteCount: message.byteCount) }
             handler.streamMessage(call, message: message)
         }
         if case .delivered = outcome {

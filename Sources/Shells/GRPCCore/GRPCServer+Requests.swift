@@ -1,5 +1,6 @@
 internal import CGRPC
 internal import Primitives
+internal import Synchronization
 
 extension GRPCServer {
     /// Handles the arrival of a call in a slot. During shutdown no call arrives, and the slot becomes free.
@@ -50,7 +51,7 @@ extension GRPCServer {
         }
         let outcome = received.withMessage(limit: settings.maxReceiveMessageByteCount) { message in
             countStart(slot: slot)
-            counts.received(slots[slot].registration, byteCount: message.byteCount)
+            lockedCounts.withLock { $0.received(slots[slot].registration, byteCount: message.byteCount) }
             switch (method.target, method.kind) {
             case (.handler(let index), .unary): handler.unaryCall(call, method: index, message: message)
             case (.handler(let index), _): handler.serverStreamCall(call, method: index, message: message)

@@ -1,5 +1,6 @@
 internal import CGRPC
 package import Primitives
+internal import Synchronization
 
 extension GRPCServer {
     // MARK: Unary calls
@@ -125,7 +126,7 @@ extension GRPCServer {
         )
         unsafe slots[slot].storage.pointee.status = GRPC_STATUS_OK
         slots[slot].phase = .finishing
-        counts.sent(slots[slot].registration, byteCount: byteCount)
+        lockedCounts.withLock { $0.sent(slots[slot].registration, byteCount: byteCount) }
         countEnd(slot: slot, status: StatusCode.ok.rawValue)
         var operations = MARTLET_SEND_INITIAL_METADATA | MARTLET_SEND_MESSAGE | MARTLET_SEND_STATUS
         if !slots[slot].flags.contains(.closeWatched) { operations |= MARTLET_RECEIVE_CLOSE }
@@ -141,7 +142,7 @@ extension GRPCServer {
     }
 
     private func startSend(slot: Int, byteCount: Int) {
-        counts.sent(slots[slot].registration, byteCount: byteCount)
+        lockedCounts.withLock { $0.sent(slots[slot].registration, byteCount: byteCount) }
         var operations = MARTLET_SEND_MESSAGE
         if !slots[slot].flags.contains(.initialMetadataSent) { operations |= MARTLET_SEND_INITIAL_METADATA }
         slots[slot].flags.insert([.initialMetadataSent, .sendInFlight])

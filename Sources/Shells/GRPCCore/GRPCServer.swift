@@ -3,6 +3,7 @@ package import Certificates
 internal import DequeModule
 internal import HeapModule
 package import Primitives
+internal import Synchronization
 
 /// A gRPC server based on the gRPC C core, driven by one thread: the owner's loop.
 ///
@@ -10,7 +11,7 @@ package import Primitives
 ///
 /// ```swift
 /// let server = try GRPCServer(methods: [GRPCMethod(path: "/etcdserverpb.KV/Range", kind: .unary)], settings: .init())
-/// let acceptor = try Acceptor(settings: .init(), port: server.connectionPort)
+/// let acceptor = try Acceptor(settings: .init(), ports: [server.connectionPort])
 /// try acceptor.listen(on: ListenAddress(host: "127.0.0.1", port: 2379))
 /// try acceptor.start()
 /// let waker = server.waker                     // for other threads: append work to a queue, then waker.wake()
@@ -25,7 +26,7 @@ package import Primitives
 /// ```
 ///
 /// * `close`, `drain` and `poll` must not be called from a callback. All other functions may.
-/// * Only `waker` and `connectionPort` may be used from other threads.
+/// * Only `waker`, `connectionPort`, `counts` and the functions of `CallCounter` may be used from other threads.
 /// * The handler identifies a call by its `CallID`, and responds from the callback or later. Functions ignore the ID of a call
 ///   that has ended, so that a response may cross with the client's cancellation.
 /// * A unary call gets one `respond` or `fail`. A stream gets any number of `send`s, each after the `sendCompleted` of the last,
@@ -87,7 +88,8 @@ package final class GRPCServer: CallTransport {
     var loanDeadlines = Heap<CallDeadline>()
     var health = HealthService()
     /// Statistics of calls, by index in `registered`.
-    package internal(set) var counts = GRPCCallCounts()
+    let lockedCounts = Mutex(GRPCCallCounts())
+    package var counts: GRPCCallCounts { lockedCounts.withLock { $0 } }
     /// Methods whose next request is taken in the next turn, and whether the current turn takes no more requests.
     var postponedRequests: [Int] = []
     var postponesRequests = false
@@ -181,7 +183,7 @@ package final class GRPCServer: CallTransport {
         guard let handle = unsafe grpc_server_register_method(server, method.path, nil, handling, 0) else {
             throw .methodRejected(path: method.path)
         }
-        counts.add(method)
+        lockedCounts.withLock { $0.add(method) }
         unsafe registered.append(
             RegisteredMethod(
                 target: target, kind: method.kind, outstandingRequests: max(1, method.outstandingRequests),

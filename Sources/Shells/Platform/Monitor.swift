@@ -12,7 +12,10 @@ final class Monitor: @unchecked Sendable {
 
     init() {
         check(unsafe pthread_mutex_init(mutex, nil))
-        check(unsafe pthread_cond_init(condition, nil))
+        var attributes = pthread_condattr_t()
+        check(unsafe pthread_condattr_init(&attributes))
+        check(unsafe pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC))
+        check(unsafe pthread_cond_init(condition, &attributes))
     }
 
     deinit {
@@ -24,15 +27,25 @@ final class Monitor: @unchecked Sendable {
 
     /// Runs `body` while holding the lock.
     func withLock<Result>(_ body: () -> Result) -> Result {
-        check(unsafe pthread_mutex_lock(mutex))
-        defer { check(unsafe pthread_mutex_unlock(mutex)) }
+        lock()
+        defer { unlock() }
         return body()
     }
+
+    func lock() { check(unsafe pthread_mutex_lock(mutex)) }
+    func unlock() { check(unsafe pthread_mutex_unlock(mutex)) }
 
     /// Releases the lock and waits until `signal` is called. Spurious wakeups are possible. Call this only within
     /// `withLock`.
     func wait() {
         check(unsafe pthread_cond_wait(condition, mutex))
+    }
+
+    /// Waits like `wait()`, at most until a time in nanoseconds of the monotonic clock.
+    func wait(until deadline: UInt64) {
+        var time = timespec(tv_sec: Int(deadline / 1_000_000_000), tv_nsec: Int(deadline % 1_000_000_000))
+        let result = unsafe pthread_cond_timedwait(condition, mutex, &time)
+        if result != ETIMEDOUT { check(result) }
     }
 
     /// Wakes all waiting threads. Change the condition that they wait for within `withLock` before this call.

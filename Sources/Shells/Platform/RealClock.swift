@@ -15,9 +15,15 @@ package struct RealClock: Clock {
         return Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec)
     }
 
+    /// Returns the CPU time of the calling thread in nanoseconds.
+    package func threadNanoseconds() -> UInt64 {
+        let time = RealClock.read(CLOCK_THREAD_CPUTIME_ID)
+        return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
+    }
+
     private static func read(_ clock: clockid_t) -> timespec {
         var time = timespec()
-        // This call fails only for unknown clocks, and every Linux system has these two.
+        // This call fails only for unknown clocks, and every Linux system has these.
         unsafe clock_gettime(clock, &time)
         return time
     }

@@ -1,13 +1,12 @@
-internal import GRPCCore
 internal import Synchronization
 
 /// A queue of events from other threads for the loop. Adding an event wakes the loop.
 final class LoopMailbox: Sendable {
     private let events = Mutex<[LoopEvent]>([])
-    private let waker: GRPCWaker
+    private let wake: @Sendable () -> Void
 
-    init(waker: GRPCWaker) {
-        self.waker = waker
+    init(wake: @escaping @Sendable () -> Void) {
+        self.wake = wake
     }
 
     func put(_ event: LoopEvent) {
@@ -16,7 +15,7 @@ final class LoopMailbox: Sendable {
             return events.count == 1
         }
         // The loop takes all events at once, so only the first event has to wake it.
-        if isFirst { waker.wake() }
+        if isFirst { wake() }
     }
 
     /// Removes and returns all events in the order in which they were added.

@@ -22,13 +22,12 @@ internal import WriteAheadLog
 /// The thread that owns a member. It delivers clients' calls and the events of other threads, and passes the member's
 /// jobs and messages to those threads.
 ///
-/// It runs on the thread that polls gRPC's completion queue, so that reads are processed on the thread that receives
-/// them.
+/// While it waits, the front ends pass calls to the member: on this thread if there is only one.
 final class ReplicaLoop {
     let replica: Replica
     let peers: PeerTransport
     var node: Node { replica.node }
-    private let server: GRPCServer
+    private let frontEnds: any FrontEnds
     private let gateway: GatewayTransport
     private let acceptor: Acceptor
     private let http: HTTPServer
@@ -40,8 +39,9 @@ final class ReplicaLoop {
     private let logThread: LogThread
     private let storeThread: Worker<CommitJob>
     private let readThread: Worker<ReadJob>
-    /// Ranges have their own thread, because a hash can take many seconds.
-    private let rangeThread: Worker<ReadJob>
+    /// Short reads have their own threads, because a hash can take many seconds.
+    private let rangeThreads: [Worker<ReadJob>]
+    private var nextRangeThread = 0
     private let passwordThread: Worker<PasswordJob>
     private let installThread: Worker<InstallJob>
     /// The reason for an unexpected stop; nil if there is none.
@@ -65,13 +65,13 @@ final class ReplicaLoop {
     private static let drainTimeout: UInt64 = 5_000_000_000
 
     init(
-        node: Node, peers: PeerTransport, writer: WALWriter, disk: any Disk, server: GRPCServer, http: HTTPServer,
+        node: Node, peers: PeerTransport, writer: WALWriter, disk: any Disk, servers: [GRPCServer], frontEnds: any FrontEnds, http: HTTPServer,
         acceptor: Acceptor, clientListeners: [ClientListener], mailbox: LoopMailbox, configuration: ServerConfiguration,
         certificates: EndpointCertificates, services serviceSettings: EtcdServicesSettings, clock: RealClock,
         whenReady: @escaping () -> Void
     ) {
         self.peers = peers
-        self.server = server
+        self.frontEnds = frontEnds
         self.acceptor = acceptor
         self.clientListeners = clientListeners
         self.clock = clock
@@ -84,11 +84,11 @@ final class ReplicaLoop {
         clusterLog = ClusterLog(logger: logger)
         eventLog = EventLog(logger: logger)
         gateway = GatewayTransport(
-            gateway: configuration.gateway, base: server, counter: server, post: { mailbox.put(.gateway($0)) })
+            gateway: configuration.gateway, base: frontEnds.transport, counter: servers[0], post: { mailbox.put(.gateway($0)) })
         let services = EtcdServices(
-            node: node, transport: gateway, certificates: server, settings: serviceSettings)
+            node: node, transport: gateway, certificates: frontEnds.transport, settings: serviceSettings)
         let metrics = ServerMetrics(
-            node: node, server: server, services: services, peerCounts: peers.counts, certificates: certificates,
+            node: node, servers: servers, frontEnds: frontEnds, services: services, peerCounts: peers.counts, certificates: certificates,
             clock: clock,
             features: configuration.features, isExtensive: configuration.grpc.measuresHandling)
         node.measurements.slowApplyNanoseconds = configuration.applyWarningNanoseconds
@@ -104,7 +104,7 @@ final class ReplicaLoop {
         readThread = Worker(name: "reader") {
             { job, _ in mailbox.put(.completed(job.run { clock.monotonicNanoseconds() })) }
         }
-        rangeThread = Worker(name: "ranges") { { job, _ in mailbox.put(.completed(job.run())) } }
+        rangeThreads = servers.map { _ in Worker(name: "ranges") { { job, _ in mailbox.put(.completed(job.run())) } } }
         passwordThread = Worker(name: "passwords") {
             { job, _ in
                 var entropy = RealEntropy()
@@ -120,6 +120,7 @@ final class ReplicaLoop {
     /// - Returns: The failure, if there was one. It is also logged.
     func run() -> Result<Void, ServerError> {
         node.start()
+        frontEnds.start(replica, in: self)
         while !isTerminating && !isRemoved && failure == nil { turn() }
         maxSleepNanoseconds = Self.maxShutdownSleepNanoseconds
         while node.leadership.isTransferring && failure == nil { turn() }
@@ -128,7 +129,7 @@ final class ReplicaLoop {
         logThread.stop()
         storeThread.stop()
         readThread.stop()
-        rangeThread.stop()
+        for thread in rangeThreads { thread.stop() }
         passwordThread.stop()
         installThread.stop()
         if let failure {
@@ -147,11 +148,7 @@ final class ReplicaLoop {
     /// Runs one iteration: executes pending work, then waits for calls and events.
     private func turn() {
         replica.step(in: self)
-        let timeout = replica.nanosecondsToNextWork(max: maxSleepNanoseconds)
-        server.poll(replica.services, timeoutNanoseconds: timeout) {
-            // The deadlines of the requests that ended the wait start now. The server has just read the same clock.
-            replica.tick(now: server.arrivalNanoseconds)
-        }
+        frontEnds.wait(replica, timeoutNanoseconds: replica.nanosecondsToNextWork(max: maxSleepNanoseconds))
         for event in mailbox.takeAll() { deliver(event) }
         let now = clock.monotonicNanoseconds()
         replica.tick(now: now)
@@ -171,12 +168,12 @@ final class ReplicaLoop {
     /// timeout, it cancels the remaining calls. Uncommitted changes remain in the log.
     private func drain() {
         replica.services.endStreams()
-        server.beginDrain()
+        frontEnds.beginDrain()
         http.beginDrain()
         let end = clock.monotonicNanoseconds() + Self.drainTimeout
-        while !server.isDrained || !http.isDrained, failure == nil, clock.monotonicNanoseconds() < end { turn() }
+        while !frontEnds.isDrained || !http.isDrained, failure == nil, clock.monotonicNanoseconds() < end { turn() }
         // A stopped node cannot process calls or commit.
-        if node.isStopped { return server.drain(replica.services, timeoutNanoseconds: 0) }
+        if node.isStopped { return frontEnds.stop(replica) }
         let freezeCount = node.backend.freeze()
         node.indexCheckpoints.begin()
         while !node.backend.isCommitted(freezeCount: freezeCount) || node.indexCheckpoints.isWaiting, failure == nil,
@@ -184,7 +181,7 @@ final class ReplicaLoop {
         {
             turn()
         }
-        server.drain(replica.services, timeoutNanoseconds: 0)
+        frontEnds.stop(replica)
     }
 
     /// Starts accepting clients' connections.
@@ -235,7 +232,13 @@ final class ReplicaLoop {
 extension ReplicaLoop: ReplicaEnvironment {
     func run(_ job: LogJob) { logThread.submit(job) }
     func run(_ job: CommitJob) { storeThread.submit(job) }
-    func run(_ job: ReadJob) { if job.isShort { rangeThread.submit(job) } else { readThread.submit(job) } }
+
+    func run(_ job: ReadJob) {
+        guard job.isShort else { return readThread.submit(job) }
+        rangeThreads[nextRangeThread].submit(job)
+        nextRangeThread = (nextRangeThread + 1) % rangeThreads.count
+    }
+
     func run(_ job: PasswordJob) { passwordThread.submit(job) }
     func run(_ job: InstallJob) { installThread.submit(job) }
     func completion(_ result: JobResult) -> @Sendable () -> Void { { [mailbox] in mailbox.put(.completed(result)) } }
@@ -259,5 +262,3 @@ extension ReplicaLoop: ReplicaEnvironment {
         if case .removed = error { isRemoved = true } else { failure = "\(error)" }
     }
 }
-
-extension GRPCServer: ClientCertificates {}

@@ -38,13 +38,16 @@ extension Server {
         defer { node?.close() }
         let certificates = try openClientCertificates()
         let tls = try certificates.map { try TLSHandlers($0, as: .server) }
-        let server = try GRPCServer(
-            methods: EtcdMethod.registrations, settings: configuration.grpc, certificates: certificates)
-        defer { server.close() }
-        let mailbox = LoopMailbox(waker: server.waker)
+        var servers: [GRPCServer] = []
+        defer { for server in servers { server.close() } }
+        repeat {
+            servers.append(try GRPCServer(methods: EtcdMethod.registrations, settings: configuration.frontEnd, certificates: certificates))
+        } while servers.count < configuration.frontEndCount
+        let frontEnds: any FrontEnds = servers.count == 1 ? SingleFrontEnd(servers[0]) : ParallelFrontEnds(servers)
+        let mailbox = LoopMailbox(wake: frontEnds.wake)
         let http = HTTPServer(tls: tls)
         defer { http.close() }
-        let acceptor = try Acceptor(settings: configuration.acceptor, port: server.connectionPort)
+        let acceptor = try Acceptor(settings: configuration.acceptor, ports: servers.map(\.connectionPort))
         defer { acceptor.close() }
         let disk = RealDisk()
         var peerSettings = PeerTransportSettings(configuration, disk: disk, clock: clock)
@@ -69,7 +72,7 @@ extension Server {
         peers.start(identity: opened.node.peerIdentity)
         let endpoints = [("client", certificates), ("peer", peerCertificates)]
         let loop = ReplicaLoop(
-            node: opened.node, peers: peers, writer: opened.writer, disk: disk, server: server, http: http,
+            node: opened.node, peers: peers, writer: opened.writer, disk: disk, servers: servers, frontEnds: frontEnds, http: http,
             acceptor: acceptor, clientListeners: clientListeners, mailbox: mailbox, configuration: configuration,
             certificates: EndpointCertificates(
                 stores: endpoints.compactMap { endpoint, store in store.map { (endpoint, $0) } }),

@@ -22,6 +22,9 @@ enum FlagTable {
             "etcd-version", .choice(["auto", "3.6", "3.7"]), "auto",
             "The etcd version that the member presents to clients and peers. By default, the version of the data or of the "
                 + "cluster to join, otherwise 3.6. Only Martlet has this flag."),
+        Flag(
+            "grpc-front-ends", .unsigned, "0",
+            "Number of threads that serve gRPC connections, at most 64. 0 is half of the available cores, at most 8. Only Martlet has this flag."),
     ]
 
     static let member: [Flag] = [

@@ -55,6 +55,9 @@ public struct ServerConfiguration: Sendable {
         }
     }
 
+    /// Number of threads that serve gRPC connections, and of threads that read long ranges.
+    public var frontEndCount = 1
+
     /// Receives the member's log lines, which have etcd's messages and fields.
     public var logger = Logger(label: "martlet")
 
@@ -83,6 +86,13 @@ public struct ServerConfiguration: Sendable {
     /// - Parameter dataDirectory: The absolute path of the data directory.
     public init(dataDirectory: String) {
         node = NodeSettings(dataDirectory: dataDirectory)
+    }
+
+    /// Settings of each gRPC server.
+    var frontEnd: GRPCServerSettings {
+        var settings = grpc
+        settings.maxUnreadByteCount /= max(1, frontEndCount)
+        return settings
     }
 
     var gateway: JSONGateway { JSONGateway(maxMessageByteCount: grpc.maxReceiveMessageByteCount) }

@@ -35,7 +35,7 @@ struct GRPCMethodLabels {
 /// Metrics of clients' calls.
 extension ServerMetrics {
     var callFamilies: [MetricFamily] {
-        let counts = server.counts
+        let counts = servers.dropFirst().reduce(into: servers[0].counts) { $0.merge($1.counts) }
         let shown = zip(methodLabels, counts.methods).filter { $0.isInitialized || $1.startedCount > 0 }
         var families = [
             MetricFamily(

@@ -12,7 +12,8 @@ internal import Platform
 /// scrape copies the values there.
 final class ServerMetrics {
     let node: Node
-    let server: GRPCServer
+    let servers: [GRPCServer]
+    let frontEnds: any FrontEnds
     let services: EtcdServices
     let peerCounts: PeerCounts
     let certificates: EndpointCertificates
@@ -25,19 +26,20 @@ final class ServerMetrics {
     let methodLabels: [GRPCMethodLabels]
 
     init(
-        node: Node, server: GRPCServer, services: EtcdServices, peerCounts: PeerCounts,
+        node: Node, servers: [GRPCServer], frontEnds: any FrontEnds, services: EtcdServices, peerCounts: PeerCounts,
         certificates: EndpointCertificates, clock: RealClock,
         features: FeatureGates, isExtensive: Bool
     ) {
         self.node = node
-        self.server = server
+        self.servers = servers
+        self.frontEnds = frontEnds
         self.services = services
         self.peerCounts = peerCounts
         self.certificates = certificates
         self.clock = clock
         self.features = features
         self.isExtensive = isExtensive
-        methodLabels = server.counts.methods.map { GRPCMethodLabels($0) }
+        methodLabels = servers[0].counts.methods.map { GRPCMethodLabels($0) }
         node.measurements.stopwatch = { clock.monotonicNanoseconds() }
     }
 
@@ -48,7 +50,8 @@ final class ServerMetrics {
             memberFamilies + promotionFamilies + proposalFamilies + applyFamilies + keyFamilies + compactionFamilies
             + watchFamilies + leaseFamilies + logFamilies + storeFamilies + snapshotFamilies + callFamilies
             + networkFamilies + probeFamilies(http) + constantFamilies
+        let own = capacityFamilies
         let certificates = certificates
-        return { families + ProcessStatistics().families + certificates.families }
+        return { families + own + ProcessStatistics().families + certificates.families }
     }
 }

@@ -41,6 +41,8 @@ final class SimulatedMember {
     private let replica: Replica
     var node: Node { replica.node }
     private let transport: SimulatedTransport
+    /// Nil if the transport calls the services directly.
+    private let frontEnds: SimulatedFrontEnds?
     private let writer: WALWriter
     /// Jobs of the log. A completion is not reported to the core if a canary has already reported it.
     private var logJobs: [(job: LogJob, isReported: Bool)] = []
@@ -73,7 +75,7 @@ final class SimulatedMember {
     private static let startNanoseconds: UInt64 = 1000
 
     /// Starts a member on a disk, as a new process does.
-    init(disk: SimulatedDisk, clock: SimulatedClock, settings: NodeSettings) throws(NodeError) {
+    init(disk: SimulatedDisk, clock: SimulatedClock, settings: NodeSettings, frontEndCount: Int = 1) throws(NodeError) {
         self.disk = disk
         self.clock = clock
         self.settings = settings
@@ -83,13 +85,15 @@ final class SimulatedMember {
             unixNanoseconds: clock.unixNanoseconds())
         writer = opened.writer
         transport = SimulatedTransport(clock: clock)
+        frontEnds = frontEndCount > 1 ? SimulatedFrontEnds(count: frontEndCount, transport: transport, seed: clock.monotonicNanoseconds()) : nil
+        let calls: any FrontEnd.Transport = frontEnds?.shared ?? transport
         var serviceSettings = EtcdServicesSettings()
         serviceSettings.reportedRequestNanoseconds = .max
         serviceSettings.acceptsCommonNames = true
         replica = Replica(
             node: opened.node,
             services: EtcdServices(
-                node: opened.node, transport: transport, certificates: transport, settings: serviceSettings),
+                node: opened.node, transport: calls, certificates: calls, settings: serviceSettings),
             monitoring: MonitoringAPI(member: opened.node, scrape: { _ in { [] } }))
         // The backend file must be valid at every start, whatever happened before.
         do throws(StoreError) {
@@ -235,7 +239,7 @@ final class SimulatedMember {
     ) -> UInt64? {
         let previous = node.proposals.lastRequestID
         transport.start(method, number, request.encoded(), as: sender)
-        _ = transport.deliver(to: replica.services)
+        while deliverCalls() {}
         let last = node.proposals.lastRequestID
         takeEffects()
         return last == previous ? nil : last
@@ -384,8 +388,11 @@ final class SimulatedMember {
         appliedEntries += log.entries(after: LogIndex(noted), through: LogIndex(last))
     }
 
+    /// Advances the calls of clients. Returns false if there was nothing to do.
+    private func deliverCalls() -> Bool { frontEnds?.step(replica.services) ?? transport.deliver(to: replica.services) }
+
     private func takeEffects() {
-        repeat { takeNodeEffects() } while transport.deliver(to: replica.services) || releases.deliver(to: node)
+        repeat { takeNodeEffects() } while deliverCalls() || releases.deliver(to: node)
     }
 
     private func takeNodeEffects() {

@@ -25,8 +25,10 @@ package struct SimulationSettings: Equatable, Sendable {
     package var commitChangeCount = 30
     package var commitIntervalNanoseconds: UInt64 = 100_000_000
     package var compactionBatchCount = 5
-    /// Number of keys in a slice of a range. With a small number, jobs read even the short ranges of a simulation.
-    package var rangeSliceKeyCount = RangeBudget.slice.keyCount
+    /// Number of keys from which on data counts as large; 0 for the server's thresholds, which a simulation does not reach. Large
+    /// data is read in jobs, is lent to responses, waits for their budget, and has an index file.
+    package var largeKeyCount = 0
+    package var frontEndCount = 1
     package var segmentByteCount = 64_000
     /// Number of log segments that are kept although they are no longer needed.
     package var keptSegmentCount = 5
@@ -87,11 +89,18 @@ package struct SimulationSettings: Equatable, Sendable {
         settings.snapshotEntryCount = snapshotEntryCount
         settings.commitChangeCount = commitChangeCount
         settings.commitIntervalNanoseconds = commitIntervalNanoseconds
-        settings.rangeSlice.keyCount = max(1, rangeSliceKeyCount)
         settings.compactionBatchCount = compactionBatchCount
         settings.logSettings.segmentByteCount = segmentByteCount
         settings.maxWALCount = keptSegmentCount
         settings.watches = watches
+        guard largeKeyCount > 0 else { return settings }
+        settings.rangeSlice.keyCount = largeKeyCount
+        settings.compactionSliceCount = largeKeyCount
+        settings.indexFileRecordCount = Int64(largeKeyCount)
+        settings.indexFileIntervalNanoseconds = 3 * commitIntervalNanoseconds
+        settings.lendingByteCount = 30
+        settings.responseByteCount = 1000
+        settings.watches.jobSliceCount = 3
         return settings
     }
 }

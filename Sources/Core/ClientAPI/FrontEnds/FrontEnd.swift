@@ -1,0 +1,101 @@
+package import Primitives
+
+/// One of several transports of a member, each on its own thread. It records the events of its calls, which
+/// `SharedTransport` later delivers together, and executes the resulting commands.
+///
+/// ```
+/// own thread     transport ──> FrontEnd ── events ──┐              ┌── commands ──> FrontEnd ──> transport
+/// core lock                                    SharedTransport <──> EtcdServices
+/// ```
+package final class FrontEnd: CallHandler {
+    package typealias Transport = CallTransport & ClientCertificates
+
+    /// A call of a `CallHandler` function. Ranges are positions in `messages`.
+    enum Event {
+        case unaryCall(MethodIndex, CallOrigin, Range<Int>)
+        case serverStreamCall(MethodIndex, CallOrigin, Range<Int>)
+        case streamOpened(MethodIndex, CallOrigin)
+        case streamMessage(Range<Int>)
+        case streamHalfClosed, sendCompleted, callEnded
+    }
+
+    /// A call of a `CallTransport` function.
+    package struct Command: Sendable {
+        enum Action {
+            case respond(prefix: Bytes, Bytes)
+            case respondLarge(prefix: Bytes, LargeBody)
+            case send(prefix: Bytes, Bytes)
+            case fail(EtcdError)
+            case finish, pauseReads, resumeReads
+        }
+
+        let call: CallID
+        let action: Action
+    }
+
+    /// Maximum size in bytes of a buffer for messages that is reused.
+    private static let keptByteCount = 256 << 10
+
+    /// Index among the front ends of the member.
+    package let number: Int
+    let transport: any Transport
+    private(set) var events: [(call: CallID, event: Event)] = []
+    private(set) var messages: Bytes = []
+    private var lastOrigin: CallOrigin?
+
+    package init(number: Int, transport: any Transport) {
+        self.number = number
+        self.transport = transport
+    }
+
+    package var hasEvents: Bool { !events.isEmpty }
+
+    func removeEvents() {
+        events.removeAll(keepingCapacity: true)
+        messages.removeAll(keepingCapacity: messages.count <= Self.keptByteCount)
+    }
+
+    /// Executes commands. The transport ignores those for calls that have ended in the meantime.
+    package func execute(_ commands: [Command]) {
+        for command in commands {
+            let call = command.call
+            switch command.action {
+            case .respond(let prefix, let body): unsafe transport.respond(to: call, prefix: prefix.span.bytes, body: body)
+            case .respondLarge(let prefix, let body): unsafe transport.respond(to: call, prefix: prefix.span.bytes, body: body)
+            case .send(let prefix, let body): unsafe transport.send(call, prefix: prefix.span.bytes, body: body)
+            case .fail(let error): transport.fail(call, error)
+            case .finish: transport.finish(call)
+            case .pauseReads: transport.pauseReads(call)
+            case .resumeReads: transport.resumeReads(call)
+            }
+        }
+    }
+
+    // MARK: CallHandler
+
+    package func unaryCall(_ call: CallID, method: MethodIndex, message: RawSpan) {
+        events.append((call, .unaryCall(method, origin(of: call), store(message))))
+    }
+
+    package func serverStreamCall(_ call: CallID, method: MethodIndex, message: RawSpan) {
+        events.append((call, .serverStreamCall(method, origin(of: call), store(message))))
+    }
+
+    package func streamOpened(_ call: CallID, method: MethodIndex) { events.append((call, .streamOpened(method, origin(of: call)))) }
+    package func streamMessage(_ call: CallID, message: RawSpan) { events.append((call, .streamMessage(store(message)))) }
+    package func streamHalfClosed(_ call: CallID) { events.append((call, .streamHalfClosed)) }
+    package func sendCompleted(_ call: CallID) { events.append((call, .sendCompleted)) }
+    package func callEnded(_ call: CallID) { events.append((call, .callEnded)) }
+
+    private func store(_ message: RawSpan) -> Range<Int> {
+        unsafe message.withUnsafeBytes { unsafe messages.append(contentsOf: $0) }
+        return messages.count - message.byteCount..<messages.count
+    }
+
+    private func origin(of call: CallID) -> CallOrigin {
+        if let lastOrigin, lastOrigin.matches(call, transport) { return lastOrigin }
+        let origin = CallOrigin(call, transport)
+        lastOrigin = origin
+        return origin
+    }
+}

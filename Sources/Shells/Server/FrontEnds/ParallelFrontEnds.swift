@@ -1,0 +1,89 @@
+internal import ClientAPI
+internal import GRPCCore
+internal import Node
+internal import Platform
+internal import Replica
+
+/// Several gRPC servers, each on its own thread, which enter the core under one lock.
+///
+/// Reading, decrypting, parsing and writing happen outside the lock. The loop's thread has no connections: it handles timers, other
+/// members and the results of jobs, and holds the lock unless it waits.
+///
+/// `@unchecked Sendable`: the variables, `shared` and the member are used only under the lock.
+final class ParallelFrontEnds: FrontEnds, @unchecked Sendable {
+    private let lock = FairLock()
+    private let wakeup = Wakeup()
+    private let clock = RealClock()
+    private let threads: [FrontEndThread]
+    private let shared: SharedTransport
+    private var member: (replica: Replica, environment: any ReplicaEnvironment)?
+    /// Time at which the loop wakes up, in nanoseconds of the monotonic clock.
+    private var wakeTime: UInt64 = 0
+    /// CPU time of the lock's owner when it acquired the lock, and the sum of all earlier owners, in nanoseconds.
+    private var entryTime: UInt64 = 0
+    private var totalTime: UInt64 = 0
+
+    init(_ servers: [GRPCServer]) {
+        threads = servers.enumerated().map { FrontEndThread(number: $0, server: $1) }
+        shared = SharedTransport(frontEndCount: servers.count, clock: clock.monotonicNanoseconds)
+    }
+
+    var transport: any FrontEnd.Transport { shared }
+    var wake: @Sendable () -> Void { wakeup.signal }
+    var lockedNanoseconds: UInt64? { totalTime }
+
+    func start(_ replica: Replica, in environment: any ReplicaEnvironment) {
+        enterCore(replica)
+        member = (replica, environment)
+        for thread in threads { thread.start { [self] in deliverEvents(of: $0) } }
+    }
+
+    func wait(_ replica: Replica, timeoutNanoseconds: UInt64) {
+        let deadline = shared.deliverHeldMessages(to: replica.services) ? 0 : replica.node.now + timeoutNanoseconds
+        wakeTime = deadline
+        leaveCore()
+        wakeup.wait(until: deadline)
+        enterCore(replica)
+    }
+
+    /// Runs a round of the member on the thread of a front end, so that a read needs no other thread.
+    private func deliverEvents(of frontEnd: FrontEnd) {
+        // The member does not change while the threads run.
+        guard let (replica, environment) = member else { return }
+        enterCore(replica)
+        shared.deliverEvents(of: frontEnd, to: replica.services)
+        repeat { replica.step(in: environment) } while shared.deliverHeldMessages(to: replica.services)
+        let remaining = wakeTime - min(wakeTime, replica.node.now)
+        let hasEarlierWork = replica.nanosecondsToNextWork(max: remaining) < remaining
+        if hasEarlierWork { wakeTime = 0 }
+        leaveCore(from: frontEnd.number)
+        if hasEarlierWork { wakeup.signal() }
+    }
+
+    private func enterCore(_ replica: Replica) {
+        lock.lock()
+        entryTime = clock.threadNanoseconds()
+        shared.arrivalNanoseconds = clock.monotonicNanoseconds()
+        replica.tick(now: shared.arrivalNanoseconds)
+    }
+
+    /// Hands the commands to their front ends, under the lock so that they stay in order, and wakes each of the others once.
+    private func leaveCore(from own: Int? = nil) {
+        let sleeping = threads.indices.filter { threads[$0].add(shared.takeCommands(for: $0)) && $0 != own }
+        totalTime += clock.threadNanoseconds() - entryTime
+        lock.unlock()
+        for number in sleeping { threads[number].wake() }
+    }
+
+    func beginDrain() {
+        for thread in threads { thread.beginDrain() }
+    }
+
+    var isDrained: Bool { threads.allSatisfy(\.isDrained) }
+
+    func stop(_ replica: Replica) {
+        leaveCore()
+        for thread in threads { thread.stop() }
+        member = nil
+    }
+}
