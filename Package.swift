@@ -83,7 +83,6 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-log.git", from: "1.6.0"),
         .package(url: "https://github.com/apple/swift-nio.git", from: "2.101.2"),
         .package(url: "https://github.com/apple/swift-nio-ssl.git", from: "2.37.6"),
-        .package(url: "https://github.com/jpsim/Yams.git", from: "6.0.0"),
     ],
     targets: [
         // C libraries
@@ -94,6 +93,7 @@ let package = Package(
             providers: [.apt(["libprotobuf-c-dev"])]),
         .systemLibrary(
             name: "COpenSSL", path: "Sources/Base/COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
+        .systemLibrary(name: "CYAML", path: "Sources/Shells/CYAML", providers: [.apt(["libyaml-dev"])]),
         .target(name: "CChecksums", path: "Sources/Base/CChecksums"),
         .target(
             name: "CPlatform", path: "Sources/Shells/CPlatform",
@@ -227,10 +227,9 @@ let package = Package(
         program(
             "martlet", layer: "Programs",
             [
-                "Auth", "Certificates", "ClientAPI", "Environment", "GRPCCore", "Gateway", "HTTP", "HTTPMessages",
+                "Auth", "CYAML", "Certificates", "ClientAPI", "Environment", "GRPCCore", "Gateway", "HTTP", "HTTPMessages",
                 "Node",
                 "Platform", "Primitives", "Server", "Watch", .product(name: "Logging", package: "swift-log"),
-                .product(name: "Yams", package: "Yams"),
             ]),
 
         program(

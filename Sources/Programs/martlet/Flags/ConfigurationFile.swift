@@ -1,5 +1,4 @@
 internal import Server
-internal import Yams
 
 /// Reads a configuration file in YAML or JSON. Its keys are the names of flags and a few nested keys (etcd v3.6
 /// `server/embed/config.go`, `configYAML`):
@@ -22,14 +21,14 @@ struct ConfigurationFile {
     /// - Returns: The flags that the file sets, and warnings for the log.
     /// - Throws: `ConfigurationError`, or `FlagError` for an invalid value.
     static func read(_ text: String) throws -> (flags: FlagSet, notes: [Note]) {
-        let root: Node?
+        let root: YAMLNode
         do {
-            root = try Yams.compose(yaml: text)
+            root = try YAMLNode(parsing: text)
         } catch {
-            throw ConfigurationError("error converting YAML to JSON: yaml: \(Self.reason(error))")
+            throw ConfigurationError("error converting YAML to JSON: yaml: \(error.reason)")
         }
         var file = ConfigurationFile()
-        if let root, root.tag != Tag(.null) {
+        if !root.isNull {
             guard root.mapping != nil else {
                 throw ConfigurationError(
                     "error unmarshaling JSON: while decoding JSON: json: cannot unmarshal "
@@ -45,10 +44,10 @@ struct ConfigurationFile {
     /// - Parameters:
     ///   - prefix: Path of the section with a trailing dot; empty for the top level.
     ///   - type: Name of the section's Go type, for errors.
-    private mutating func readSection(_ section: Node, prefix: String, type: String) throws {
-        for (key, value) in section.mapping ?? [:] where value.tag != Tag(.null) {
+    private mutating func readSection(_ section: YAMLNode, prefix: String, type: String) throws {
+        for (key, value) in section.mapping ?? [] where !value.isNull {
             // Go's JSON decoder ignores the case of keys.
-            let path = prefix + (key.string ?? "").lowercased()
+            let path = prefix + key.lowercased()
             if let sectionType = ConfigurationKeys.sections[path] {
                 guard value.mapping != nil else {
                     throw Self.mismatch(Self.kind(of: value), path: path, in: type, expected: sectionType)
@@ -85,13 +84,13 @@ struct ConfigurationFile {
     }
 
     /// Converts a value to the format of the command line.
-    private func text(_ node: Node, for flag: Flag, path: String, type: String) throws -> String {
+    private func text(_ node: YAMLNode, for flag: Flag, path: String, type: String) throws -> String {
         let isList = ConfigurationKeys.isList(flag)
         func mismatch(_ found: String) -> ConfigurationError {
             Self.mismatch(found, path: path, in: type, expected: isList ? "[]string" : flag.kind.goName)
         }
         if flag.kind == .gates, let gates = node.mapping {
-            return gates.map { "\($0.key.string ?? "")=\($0.value.string ?? "")" }.joined(separator: ",")
+            return gates.map { "\($0.key)=\($0.value.string ?? "")" }.joined(separator: ",")
         }
         if isList {
             guard let items = node.sequence else { throw mismatch(Self.kind(of: node)) }
@@ -118,13 +117,12 @@ struct ConfigurationFile {
     }
 
     /// Returns the name of a value's JSON type as Go's decoder prints it.
-    private static func kind(of node: Node) -> String {
-        switch node.tag {
-        case Tag(.bool): "bool"
-        case Tag(.int), Tag(.float): "number"
-        case Tag(.seq): "array"
-        case Tag(.map): "object"
-        default: "string"
+    private static func kind(of node: YAMLNode) -> String {
+        switch node {
+        case .sequence: "array"
+        case .mapping: "object"
+        case .scalar where node.bool != nil: "bool"
+        case .scalar: node.int != nil || node.float != nil ? "number" : "string"
         }
     }
 
@@ -134,17 +132,5 @@ struct ConfigurationFile {
         ConfigurationError(
             "error unmarshaling JSON: while decoding JSON: json: cannot unmarshal \(found) into Go struct field "
                 + "\(type).\(path) of type \(expected)")
-    }
-
-    private static func reason(_ error: any Error) -> String {
-        guard let error = error as? YamlError else { return "\(error)" }
-        switch error {
-        case .scanner(_, let problem, let mark, _), .parser(_, let problem, let mark, _),
-            .composer(_, let problem, let mark, _):
-            return "line \(mark.line): \(problem)"
-        case .duplicatedKeysInMapping(let duplicates, _):
-            return "duplicate keys: \(duplicates.joined(separator: ", "))"
-        default: return "\(error)"
-        }
     }
 }

@@ -1,6 +1,5 @@
 internal import Logging
 internal import Server
-internal import Yams
 
 /// Outputs, level and format of the log (etcd v3.6 `server/embed/config_logging.go`).
 struct LogSettings: Equatable, Sendable {
@@ -106,29 +105,29 @@ struct LogRotation: Equatable, Sendable {
     init() {}
 
     init(json text: String) throws(ConfigurationError) {
-        let node: Node?
+        let node: YAMLNode
         do {
-            node = try Yams.compose(yaml: text)
+            node = try YAMLNode(parsing: text)
         } catch {
             throw ConfigurationError("improperly formatted log rotation config: \(text)")
         }
-        guard let mapping = node?.mapping else {
+        guard let mapping = node.mapping else {
             throw ConfigurationError("invalid log rotation config: it is not an object: \(text)")
         }
-        func count(_ key: String, _ value: Node) throws(ConfigurationError) -> Int {
-            guard let number = value.int, value.tag == Tag(.int), 0...1_000_000 ~= number else {
+        func count(_ key: String, _ value: YAMLNode) throws(ConfigurationError) -> Int {
+            guard let number = value.int, 0...1_000_000 ~= number else {
                 throw ConfigurationError("invalid log rotation config: \(key) must be a whole number from 0 to 1000000")
             }
             return number
         }
-        func flag(_ key: String, _ value: Node) throws(ConfigurationError) -> Bool {
-            guard let flag = value.bool, value.tag == Tag(.bool) else {
+        func flag(_ key: String, _ value: YAMLNode) throws(ConfigurationError) -> Bool {
+            guard let flag = value.bool else {
                 throw ConfigurationError("invalid log rotation config: \(key) must be true or false")
             }
             return flag
         }
-        for (keyNode, value) in mapping {
-            let key = (keyNode.string ?? "").lowercased()
+        for (name, value) in mapping {
+            let key = name.lowercased()
             switch key {
             case "maxsize":
                 let megabytes = try count(key, value)
