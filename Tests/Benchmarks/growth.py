@@ -59,6 +59,15 @@ def revisions(server, load, count):
     yield "compaction, us per revision", cost(server, lambda: call(server, "KV/Compact", revision=count, physical=True)) / count
 
 
+def log_entries(server, load, count):
+    server.command += ["--snapshot-count", str(10 * count)]
+    restart(server)
+    load("put", "--keys", 1, "--total", count, *MANY)
+    revision = call(server, "KV/Range", key=b"k")["header"]["revision"]
+    call(server, "KV/Compact", revision=revision, physical=True)
+    yield "start, us per entry", restart(server) / count
+
+
 def leases(server, load, count):
     yield "grant, us", load("lease", "--grant-only", "--total", count, *MANY)["serverMicrosecondsEach"]
     yield "list, us per lease", cost(server, lambda: call(server, "Lease/LeaseLeases")) / count
@@ -100,4 +109,4 @@ def megabytes(server, load, count):
 
 # The workload of each quantity, and its smallest size.
 QUANTITIES = {"keys": (keys, 10_000), "revisions of one key": (revisions, 1_000), "leases": (leases, 1_000), "idle watchers": (watchers, 1_000),
-              "idle connections": (connections, 100), "MB in the database": (megabytes, 10)}
+              "idle connections": (connections, 100), "MB in the database": (megabytes, 10), "entries in the log": (log_entries, 2_000)}

@@ -11,7 +11,7 @@ import Testing
     }
 
     @Test func crc32cCanBeComputedInParts() {
-        let bytes = Bytes((0..<300).map { UInt8(truncatingIfNeeded: $0 &* 131) })
+        let bytes = Bytes((0..<3000).map { UInt8($0 * 131 % 251) })
         let whole = CRC32C.checksum(bytes)
         #expect(whole == bytes.withUnsafeBytes { martlet_crc32c_portable(0, $0.baseAddress, $0.count) })
         for cut in 0...bytes.count {

@@ -8,6 +8,7 @@ import Primitives
 import Replica
 import SimulatedPlatform
 import Store
+import Synchronization
 import Testing
 import WriteAheadLog
 
@@ -35,6 +36,7 @@ final class TestMember {
     private(set) var logJobs: [LogJob] = []
     /// Results of the other jobs, until the next turn.
     private var results: [JobResult] = []
+    private let releases = Releases()
     private var passwordEntropy = SeededEntropy(seed: 1)
     /// True while nothing is written to the log.
     var isLogStalled = false
@@ -120,7 +122,7 @@ final class TestMember {
     @discardableResult
     func turn() -> Bool {
         replica.step(in: self)
-        var completed = results
+        var completed = results + releases.results.withLock { exchange(&$0, with: []) }
         results = []
         if !isLogStalled, !logJobs.isEmpty { completed.append(logJobs.removeFirst().run(disk: disk, writer: writer)) }
         for result in completed { node.complete(result) }
@@ -261,6 +263,7 @@ extension TestMember: ReplicaEnvironment {
         results.append(job.run(hasher: SimulatedPasswordHasher(), entropy: &passwordEntropy))
     }
     func run(_ job: InstallJob) { results.append(job.run(disk: disk)) }
+    func completion(_ result: JobResult) -> @Sendable () -> Void { { [releases] in releases.results.withLock { $0.append(result) } } }
     func replicaIsReady() { isReady = true }
     func replicaStopped(_ error: NodeError) { Issue.record("the member stopped: \(error)") }
     func report(_ event: NodeEvent) {}
@@ -270,6 +273,11 @@ extension TestMember: ReplicaEnvironment {
     func sendSnapshot(_ snapshot: StoreSnapshot, _ message: RaftMessage, to member: MemberID, _ token: RequestToken) {}
     func send(_ request: PeerRequest) {}
     func connect(to peers: [Peer]) {}
+}
+
+/// Results that the gRPC core may report on another thread.
+private final class Releases: Sendable {
+    let results = Mutex<[JobResult]>([])
 }
 
 /// An error that ends a test.

@@ -71,6 +71,7 @@ import Testing
             var chunks: [Bytes] = []
             while true {
                 member.pump()
+                member.settle()
                 guard let (chunk, isLast) = member.node.rangeStreams.nextChunk(token) else { continue }
                 chunks.append(chunk.body)
                 if isLast { return chunks }

@@ -10,9 +10,10 @@ import Testing
     private static let keyCount = 100
 
     /// Returns a member that reads one key per slice. Half of its keys are in the file, and half in the memory table.
-    private func member() throws -> TestMember {
+    private func member(_ change: (inout NodeSettings) -> Void = { _ in }) throws -> TestMember {
         var settings = TestMember.settings
         settings.rangeSlice.keyCount = 1
+        change(&settings)
         let member = try TestMember.ready(settings: settings)
         for number in 0..<Self.keyCount {
             if number == Self.keyCount / 2 { member.commit() }
@@ -79,5 +80,59 @@ import Testing
         member.settle()
         #expect(member.replies.suffix(large.count).map(\.token) == large)
         for token in large { #expect(try member.rangeResponse(to: token).kvs.count == Self.keyCount) }
+    }
+
+    @Test func lentRecordsStayValidUntilTheResponseIsReleased() throws {
+        let member = try member { $0.lendingByteCount = 1 }
+        let viewCount = member.node.store.openViewCount
+        member.unsent = []
+        let token = list(member)
+        member.settle()
+        let body = try #require(member.unsent?.first).response.body
+        #expect(body.lentByteCount > 5 * body.copied.count)
+        for _ in 0..<5 {
+            for number in 0..<Self.keyCount { member.put("key \(100 + number)", [255]) }
+            member.commit()
+            _ = member.compact(member.node.mvcc.currentRevision)
+            member.commit()
+        }
+        #expect(try RangeResponse(decoding: body.joined()).kvs.map(\.value) == (0..<Self.keyCount).map { [UInt8($0)] })
+        #expect(member.node.store.openViewCount == viewCount + 1)
+        member.complete(.responseReleased(token))
+        #expect(member.node.store.openViewCount == viewCount && member.node.longRanges.usedByteCount == 0)
+    }
+
+    @Test func longRangesWaitForTheBudgetButShortOnesDoNot() throws {
+        let member = try member { $0.responseByteCount = 100 }
+        member.unsent = []
+        for (number, token) in (0..<3).map({ _ in list(member) }).enumerated() {
+            member.settle()
+            #expect(member.unsent?.count == number + 1 && member.node.longRanges.waitingCount == 2 - number)
+            #expect(member.hasResponse(member.range("key 100")))
+            #expect(try RangeResponse(decoding: #require(member.unsent?.last).response.body.joined()).kvs.count == Self.keyCount)
+            member.complete(.responseReleased(token))
+        }
+    }
+
+    @Test func aClientThatDoesNotReadNeitherBlocksRangesNorLetsThemPinMoreViews() throws {
+        let member = try member { ($0.responseByteCount, $0.lendingByteCount) = (100, 1) }
+        member.unsent = []
+        let tokens = [list(member), list(member)]
+        member.settle()
+        member.advance(milliseconds: 5000)
+        member.settle()
+        for token in tokens { member.complete(.responseReleased(token)) }
+        _ = list(member)
+        member.settle()
+        #expect(member.unsent?.map { $0.response.body.lentByteCount > 0 } == [true, false, true])
+    }
+
+    @Test func cancelledRangesAreNotContinued() throws {
+        let member = try member { $0.responseByteCount = 100 }
+        let viewCount = member.node.store.openViewCount
+        for token in [list(member), list(member)] { member.node.longRanges.cancel(token) }
+        member.runReader()
+        #expect(member.readJobs.isEmpty && member.node.store.openViewCount == viewCount)
+        #expect(member.node.longRanges.usedByteCount == 0)
     }
 }

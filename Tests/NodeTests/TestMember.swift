@@ -39,6 +39,8 @@ final class TestMember {
     private(set) var peers: [Peer] = []
     /// All responses, in the order in which they were sent.
     private(set) var replies: [(token: RequestToken, result: Result<EncodedResponse, EtcdError>)] = []
+    /// Large responses that the transport still uses; nil if it sends them at once.
+    var unsent: [(token: RequestToken, response: LargeResponse)]?
     var readyStreams: [RequestToken] = []
     /// Snapshots from leaders that were not opened yet.
     var preparations: [SnapshotPreparation] = []
@@ -90,6 +92,8 @@ final class TestMember {
 
     /// Collects the node's effects, which the test executes later.
     func pump() {
+        var released: [RequestToken] = []
+        defer { for token in released { complete(.responseReleased(token)) } }
         for effect in node.takeEffects() {
             onEffect?(effect)
             switch effect {
@@ -101,6 +105,11 @@ final class TestMember {
             case .hashPassword: Issue.record("no test sends a password")
             case .install(.prepare(let preparation)): preparations.append(preparation)
             case .install(.dispose(let disposal)): disposals.append(disposal)
+            case .install(let job): node.complete(job.run(disk: disk))
+            case .respondLarge(let token, let response) where unsent != nil: unsent?.append((token, response))
+            case .respondLarge(let token, let response):
+                replies.append((token, .success(EncodedResponse(revision: response.revision, body: response.body.joined()))))
+                released.append(token)
             case .streamReady(let token): readyStreams.append(token)
             case .snapshotOpened(let token, let snapshot): snapshots.append((token, snapshot))
             case .snapshotChunk(let token, let result): chunks.append((token, result))

@@ -41,6 +41,7 @@ import WriteAheadLog
         func run(_ job: ReadJob) { results.append(job.run()) }
         func run(_ job: PasswordJob) { Issue.record("no password was sent") }
         func run(_ job: InstallJob) { results.append(job.run(disk: disk)) }
+        func completion(_ result: JobResult) -> @Sendable () -> Void { { Issue.record("no range is long") } }
         func send(_ messages: [RaftMessage]) {}
         func sendSnapshot(
             _ snapshot: StoreSnapshot, _ message: RaftMessage, to member: MemberID, _ token: RequestToken

@@ -1,6 +1,6 @@
 internal import Checksums
 package import Environment
-internal import Primitives
+package import Primitives
 
 /// A copy of the key index next to the database, which makes starts faster. Other programs ignore it, and it may be deleted.
 ///
@@ -172,5 +172,9 @@ private struct BlockDecoder {
     }
 
     @inline(__always)
-    mutating func number() -> UInt64? { unsafe block.span.bytes.varint(at: &position) }
+    mutating func number() -> UInt64? {
+        var next = position
+        defer { position = next }
+        return unsafe block.span.bytes.varint(at: &next)
+    }
 }

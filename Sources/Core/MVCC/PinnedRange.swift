@@ -1,3 +1,4 @@
+internal import EtcdMessages
 internal import Primitives
 package import Store
 

@@ -9,6 +9,7 @@ import socket
 import subprocess
 import tempfile
 import time
+import urllib.request
 
 import grpc
 
@@ -31,7 +32,10 @@ NAME, PEER_URL, CLIENT_URL = "m1", "http://127.0.0.1:12380", "http://127.0.0.1:1
 
 
 def environment():
-    return {name: value for name, value in os.environ.items() if not name.startswith(("ETCD_", "ETCDCTL_"))}
+    variables = {name: value for name, value in os.environ.items() if not name.startswith(("ETCD_", "ETCDCTL_"))}
+    if count := os.environ.get("MARTLET_FRONT_ENDS"):
+        variables["ETCD_GRPC_FRONT_ENDS"] = count  # etcd only warns about it
+    return variables
 
 
 def wait_until(condition, seconds=30, interval=0.02):
@@ -145,6 +149,11 @@ class Server:
                 time.sleep(0.02)
         return self
 
+    def is_listening(self):
+        host, port = self.endpoint.split(":")
+        with socket.socket() as probe:
+            return probe.connect_ex((host, int(port))) == 0
+
     def log_tail(self, size=1500):
         with open(self.log, "rb") as log:
             return log.read()[-size:].decode("utf-8", "replace")
@@ -177,6 +186,11 @@ class Server:
         """Returns the memory in bytes, from a field of /proc/PID/status."""
         with open(f"/proc/{self.process.pid}/status", encoding="ascii") as status:
             return next((int(line.split()[1]) * 1024 for line in status if line.startswith(field + ":")), 0)
+
+    def metric(self, prefix):
+        """Returns the sum of all series whose name and labels start with a prefix."""
+        with urllib.request.urlopen(f"http://{self.endpoint}/metrics", timeout=30) as response:
+            return sum(float(line.split()[-1]) for line in response.read().decode().splitlines() if line.startswith(prefix))
 
     def cpu_seconds(self):
         """Returns the CPU time used by the process so far."""

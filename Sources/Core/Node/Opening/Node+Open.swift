@@ -70,7 +70,12 @@ struct NodeOpening {
     func open(
         now: UInt64, unixNanoseconds: Int64, notes: [String], _ report: (RestoreProgress) -> Void
     ) throws(NodeError) -> Node.Opened {
-        let hasIndexFile = (try? disk.exists(IndexFile.path(of: settings.storePath))) == true
+        let hasIndexFile: Bool
+        do throws(DiskError) {
+            hasIndexFile = try disk.exists(IndexFile.path(of: settings.storePath))
+        } catch {
+            throw .disk(error)
+        }
         let applier = try StoreOpening(disk: disk, settings: settings).openApplier(store, usesIndexFile: hasIndexFile, report)
         var log = try openLog()
         try check(log)

@@ -23,7 +23,7 @@ enum FlagTable {
             "The etcd version that the member presents to clients and peers. By default, the version of the data or of the "
                 + "cluster to join, otherwise 3.6. Only Martlet has this flag."),
         Flag(
-            "grpc-front-ends", .unsigned, "0",
+            "grpc-front-ends", .integer(.uint), "0",
             "Number of threads that serve gRPC connections, at most 64. 0 is half of the available cores, at most 8. Only Martlet has this flag."),
     ]
 

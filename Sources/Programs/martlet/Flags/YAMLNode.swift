@@ -50,10 +50,10 @@ enum YAMLNode {
     /// Parses the first document of a text. An empty document is null.
     init(parsing text: String) throws(SyntaxError) {
         var text = text
-        self = try text.withUTF8 { bytes in
+        self = try text.withUTF8 { bytes -> Result<YAMLNode, SyntaxError> in
             let parser = UnsafeMutablePointer<yaml_parser_t>.allocate(capacity: 1)
             defer { unsafe parser.deallocate() }
-            guard unsafe yaml_parser_initialize(parser) != 0 else { return Result.failure(SyntaxError(reason: "out of memory")) }
+            guard unsafe yaml_parser_initialize(parser) != 0 else { return .failure(SyntaxError(reason: "out of memory")) }
             defer { unsafe yaml_parser_delete(parser) }
             unsafe yaml_parser_set_input_string(parser, bytes.baseAddress, bytes.count)
             var anchors: [String: YAMLNode] = [:]

@@ -135,9 +135,9 @@ final class SimulatedHost {
     }
 
     /// Starts the member with the data on the disk.
-    func start(_ settings: NodeSettings, now: UInt64) throws(NodeError) {
+    func start(_ settings: NodeSettings, frontEndCount: Int, now: UInt64) throws(NodeError) {
         setClock(now)
-        let member = try SimulatedMember(disk: disk, clock: clock, settings: settings)
+        let member = try SimulatedMember(disk: disk, clock: clock, settings: settings, frontEndCount: frontEndCount)
         self.member = member
         startCount += 1
         id = member.node.memberID

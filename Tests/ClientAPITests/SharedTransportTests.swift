@@ -1,0 +1,82 @@
+import GRPCCore
+import Primitives
+import Testing
+
+@testable import ClientAPI
+
+/// Events and commands that cross between two front ends and the core.
+@Suite struct SharedTransportTests {
+    private final class Handler: CallHandler {
+        var calls: [CallID] = []
+        var events: [String] = []
+        var onMessage: (CallID) -> Void = { _ in }
+
+        func unaryCall(_ call: CallID, method: MethodIndex, message: RawSpan) { calls.append(call) }
+        func serverStreamCall(_ call: CallID, method: MethodIndex, message: RawSpan) { calls.append(call) }
+        func streamOpened(_ call: CallID, method: MethodIndex) { calls.append(call) }
+        func streamMessage(_ call: CallID, message: RawSpan) {
+            events.append(Bytes(copying: message).text)
+            onMessage(call)
+        }
+        func streamHalfClosed(_ call: CallID) { events.append("closed") }
+        func sendCompleted(_ call: CallID) { events.append("sent") }
+        func callEnded(_ call: CallID) { events.append("ended") }
+    }
+
+    private let clients = (0..<2).map { _ in TestTransport(methods: EtcdMethod.registrations) }
+    private let frontEnds: [FrontEnd]
+    private let shared = SharedTransport(frontEndCount: 2) { 0 }
+    private let handler = Handler()
+
+    init() { frontEnds = clients.enumerated().map { FrontEnd(number: $0, transport: $1) } }
+
+    /// Executes the commands of a front end, and enters the core. Returns the messages that its client has received.
+    @discardableResult
+    private func round(_ number: Int) -> [Bytes] {
+        frontEnds[number].execute(shared.takeCommands(for: number))
+        _ = clients[number].deliver(to: frontEnds[number])
+        shared.deliverEvents(of: frontEnds[number], to: handler)
+        var messages: [Bytes] = []
+        _ = clients[number].poll(timeoutNanoseconds: 0) { if case .message(let message) = $1 { messages.append(message) } }
+        return messages
+    }
+
+    @Test func eachCallKeepsItsClientAndItsIdentity() {
+        let senders: [(frontEnd: Int, token: String?, name: Bytes?)] = [(0, "a", nil), (0, "b", nil), (0, nil, nil), (0, nil, [1]), (1, "a", nil)]
+        for (number, token, name) in senders {
+            clients[number].commonName = name
+            let metadata = token.map { [GRPCMetadataEntry("token", $0)] } ?? []
+            _ = clients[number].startUnary(EtcdMethod.range.path, message: [], metadata: metadata)
+            round(number)
+        }
+        #expect(handler.calls.map { shared.metadata($0, "token")?.text } == senders.map(\.token))
+        #expect(handler.calls.map(shared.commonName) == senders.map(\.name))
+        for (number, call) in handler.calls.enumerated() { shared.respond(to: call, prefix: RawSpan(), body: [UInt8(number)]) }
+        #expect(round(0) == [[0], [1], [2], [3]] && round(1) == [[4]] && shared.openCalls.isEmpty)
+    }
+
+    @Test func aLateResponseDoesNotReachTheNextCallOfItsSlot() {
+        let first = clients[1].startUnary(EtcdMethod.range.path, message: [])
+        round(1)
+        clients[1].cancel(first)
+        _ = clients[1].deliver(to: frontEnds[1])
+        #expect(clients[1].startUnary(EtcdMethod.range.path, message: []).index == first.index)
+        shared.respond(to: handler.calls[0], prefix: RawSpan(), body: [1])
+        #expect(round(1).isEmpty && handler.events.isEmpty)
+        for (call, byte) in zip(handler.calls, [1, 2] as Bytes) { shared.respond(to: call, prefix: RawSpan(), body: [byte]) }
+        #expect(round(1) == [[2]])
+    }
+
+    @Test func messagesThatCrossAPauseAreHeldInOrder() {
+        handler.onMessage = shared.pauseReads
+        let stream = clients[1].openStream(EtcdMethod.watch.path)
+        for text in ["a", "b"] { clients[1].send(stream, message: Bytes(text: text)) }
+        clients[1].halfClose(stream)
+        for expected in [["a"], ["a", "b"], ["a", "b", "closed"]] {
+            round(1)
+            #expect(handler.events == expected)
+            shared.resumeReads(handler.calls[0])
+            _ = shared.deliverHeldMessages(to: handler)
+        }
+    }
+}

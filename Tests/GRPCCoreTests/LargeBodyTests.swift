@@ -1,0 +1,50 @@
+import GRPCCore
+import Glibc
+import Primitives
+import Testing
+
+/// Responses with lent memory.
+@Suite struct LargeBodyTests {
+    private static let part = (0..<100_000).map { UInt8($0 % 251) }
+    private let isReleased = Mutexed(false)
+
+    /// Responds to the first held call with 50 numbered parts.
+    private func respond(_ server: TestServer) throws {
+        try #require(server.wait { !$0.held.isEmpty })
+        server.perform { [call = server.seen.value.held[0], isReleased] server, _ in
+            var bytes = SplicedBytes()
+            for number in UInt8(0)..<50 {
+                bytes.copied.append(number)
+                Self.part.withUnsafeBytes { bytes.append(lent: $0) }
+            }
+            server.respond(to: call, prefix: RawSpan(), body: LargeBody(bytes) { isReleased.update { $0 = true } })
+        }
+    }
+
+    @Test func allPartsArriveInOrder() throws {
+        try withServer { server, client in
+            runOnThread { try? respond(server) }
+            let isEqual = client.call(TestMethod.hold.path, message: []) == .success((0..<50).flatMap { [$0] + Self.part })
+            #expect(isEqual)
+            #expect(server.wait { _ in isReleased.value })
+        }
+    }
+
+    @Test(arguments: [false, true]) func anUnreadBodyIsReleasedAtItsDeadlineOrWithItsConnection(isClosed: Bool) throws {
+        var settings = GRPCServerSettings()
+        settings.minReadBytesPerSecond = 1e12
+        if !isClosed { settings.loanTimeoutNanoseconds = 200_000_000 }
+        try withServer(settings: settings) { server, _ in
+            let connection = RawConnection(port: server.port)
+            connection.write(HTTP2.preface + HTTP2.settings + HTTP2.headers(path: TestMethod.hold.path, stream: 1))
+            connection.write(HTTP2.frame(type: 0, flags: 1, stream: 1, [0, 0, 0, 0, 0]))
+            try respond(server)
+            if isClosed {
+                usleep(100_000)
+                #expect(!isReleased.value)
+                connection.endWriting()
+            }
+            withExtendedLifetime(connection) { #expect(server.wait { _ in isReleased.value }) }
+        }
+    }
+}

@@ -1,0 +1,65 @@
+import EtcdMessages
+import MVCC
+import Node
+import Primitives
+import Store
+import Testing
+import Watch
+
+/// Compactions and watches that read records in jobs.
+@Suite struct ReadJobTests {
+    /// Returns a member whose key `k(r % 10)` was written at each revision r from 2 to 301.
+    private func member(_ change: (inout NodeSettings) -> Void) throws -> TestMember {
+        var settings = TestMember.settings
+        change(&settings)
+        let member = try TestMember.ready(settings: settings)
+        for revision in 2...301 { member.put("k\(revision % 10)") }
+        member.commit()
+        return member
+    }
+
+    @Test func aCompactionInJobsHasTheSameResult() throws {
+        let hashes = try [10, 1000].map { sliceCount in
+            let member = try member { $0.compactionSliceCount = sliceCount }
+            var hasJobs = false
+            member.onEffect = { if case .read(.compaction) = $0 { hasJobs = true } }
+            _ = member.compact(291)
+            for _ in 0..<5 { member.commit() }
+            #expect(hasJobs == (sliceCount == 10) && member.node.store.openViewCount == 1)
+            #expect(try member.node.store.recordCount(.key) == 20)
+            return member.node.mvcc.hashes(after: 0).map(\.hash)
+        }
+        #expect(hashes[0] == hashes[1] && hashes[0].count == 1)
+    }
+
+    private func watch(_ key: String, from revision: Int64, _ member: TestMember) -> RequestToken {
+        var request = WatchCreateRequest()
+        (request.key, request.startRevision) = (Bytes(text: key), revision)
+        let stream = member.token()
+        member.node.watches.open(stream)
+        member.node.watches.create(request, on: stream)
+        member.pump()
+        return stream
+    }
+
+    @Test func aJobDoesNotAdvanceWatchersOfOtherKeys() throws {
+        let member = try member { $0.watches.sliceRecordCount = 20 }
+        let first = watch("k1", from: 2, member)
+        try #require(member.readJobs.count == 1)
+        let second = watch("k2", from: 50, member)
+        member.put("k1")
+        var revisions: [RequestToken: [Int64]] = [:]
+        for _ in 0..<20 {
+            member.settle()
+            member.pump()
+            for stream in [first, second] {
+                while let message = member.node.watches.nextMessage(stream) {
+                    revisions[stream, default: []] += try WatchResponse(decoding: message.body).events.compactMap(\.kv?.modRevision)
+                }
+            }
+        }
+        #expect(revisions[first] == Array(stride(from: 11, through: 301, by: 10)) + [302])
+        #expect(revisions[second] == Array(stride(from: 52, through: 301, by: 10)))
+        #expect(member.node.watches.counters.slowWatcherCount == 0 && member.node.store.openViewCount == 1)
+    }
+}
