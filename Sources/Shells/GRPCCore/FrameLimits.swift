@@ -34,7 +34,7 @@ package struct FrameLimits: Sendable {
     /// when they open another one. Each stream uses 10 KiB.
     package var maxTotalUnstartedStreamCount = 4_000
     /// The same limit for connections that have sent too little to be blocked by flow control, which delays messages but not headers.
-    package var maxTotalUnblockedStreamCount = 1_500
+    package var maxTotalUnblockedStreamCount = 2_000
     /// Number of frames without a request that a connection may send at once: SETTINGS, PING, PRIORITY, empty DATA and unknown types.
     package var idleFrameBurst = 2000
     /// Number of frames without a request that a connection may send per second after the burst.
