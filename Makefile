@@ -8,9 +8,9 @@ SIMULATOR = .build/simulation/release/martlet-sim
 HOURS ?= 1
 # The first seed of `make sim`, which is different in each run.
 FIRST ?= $(shell date +%s)0000
-KINDS ?= cluster,member,raft
+KINDS ?= cluster,member,raft,overload
 
-.PHONY: run release deb test unit simulator simulation compatibility docs-test check fix fuzz sim soak bench fresh clean dependencies test-dependencies
+.PHONY: run release deb test unit simulator simulation compatibility docs-test check fix fuzz races sim soak bench fresh clean dependencies test-dependencies
 
 run: release ## start one member on 127.0.0.1:2379 with its data in ./default.etcd
 	$(RELEASE)
@@ -59,6 +59,10 @@ SOAK ?= --seconds $(SECONDS_OF_SOAK)
 soak: release simulator test-dependencies ## run a load like that of Kubernetes for ten minutes; SOAK="clusters 10" tests clusters instead
 	Scripts/fetch-oracles
 	Scripts/soak $(SOAK)
+
+races: test-dependencies ## run tests with several gRPC front ends under ThreadSanitizer
+	Scripts/fetch-oracles
+	Scripts/test-races
 
 fresh: test-dependencies ## test `make run` in a minimal Debian installation with Swift, for half an hour
 	Scripts/fetch-oracles

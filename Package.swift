@@ -116,6 +116,7 @@ let package = Package(
         core("Store", ["BoltStore", "Environment", "Primitives"]),
         core("WriteAheadLog", ["Checksums", "EtcdMessages", "Environment", "Primitives"]),
         core("Snapshots", ["Checksums", "EtcdMessages", "Environment", "Primitives"]),
+        core("Backups", ["Checksums", "Environment", "EtcdMessages", "Primitives", "Store"]),
         core("MVCC", ["Checksums", "Environment", "EtcdMessages", "Primitives", "Store"]),
         core(
             "Watch",
@@ -136,14 +137,15 @@ let package = Package(
         core(
             "Node",
             [
-                "Apply", "Auth", "BoltStore", "Checksums", "Environment", "EtcdMessages", "Leases", "MVCC",
+                "Apply", "Auth", "Backups", "BoltStore", "Checksums", "Environment", "EtcdMessages", "Leases", "MVCC",
                 "Membership", "Metrics", "Primitives", "Raft", "Snapshots", "Store", "Watch", "WriteAheadLog",
                 .product(name: "DequeModule", package: "swift-collections"),
             ]),
         core(
             "OfflineTools",
             [
-                "BoltStore", "Checksums", "Environment", "EtcdMessages", "MVCC", "Membership", "Node", "Primitives",
+                "Apply", "Backups", "BoltStore", "Checksums", "Environment", "EtcdMessages", "MVCC", "Membership",
+                "Node", "Primitives",
                 "Snapshots", "Store", "WriteAheadLog",
             ]),
         core(
@@ -161,7 +163,8 @@ let package = Package(
             "ClientAPI",
             [
                 "Apply", "Auth", "Checksums", "EtcdMessages", "MVCC", "Membership", "Node", "Primitives", "Raft",
-                "Store",
+                "Store", .product(name: "DequeModule", package: "swift-collections"),
+                .product(name: "HeapModule", package: "swift-collections"),
             ]),
         core(
             "JSONGateway",
@@ -169,6 +172,12 @@ let package = Package(
                 "ClientAPI", "EtcdMessages", "HTTPMessages", "Primitives",
                 .product(name: "DequeModule", package: "swift-collections"),
             ]),
+        .target(
+            name: "Console", dependencies: ["HTTPMessages", "Primitives"], path: "Sources/Core/Console",
+            resources: [
+                "index.html", "style.css", "main.js", "api.js", "view.js", "overview.js", "keys.js", "values.js",
+            ].map { .embedInCode("Web/" + $0) },
+            swiftSettings: settings),
         core(
             "PeerAPI",
             [
@@ -215,7 +224,8 @@ let package = Package(
         shell(
             "Server",
             [
-                "Apply", "Auth", "BoltStore", "Certificates", "ClientAPI", "Configuration", "Environment", "EtcdClient",
+                "Apply", "Auth", "Backups", "BoltStore", "Certificates", "ClientAPI", "Configuration", "Console",
+                "Environment", "EtcdClient",
                 "EtcdMessages", "GRPCCore", "HTTP", "HTTPMessages", "JSONGateway", "Leases", "MVCC", "Membership",
                 "Metrics",
                 "MonitoringAPI", "Node",
@@ -227,7 +237,8 @@ let package = Package(
         program(
             "martlet", layer: "Programs",
             [
-                "Auth", "CYAML", "Certificates", "ClientAPI", "Environment", "GRPCCore", "Gateway", "HTTP", "HTTPMessages",
+                "Auth", "CYAML", "Certificates", "ClientAPI", "Environment", "GRPCCore", "Gateway", "HTTP",
+                "HTTPMessages",
                 "Node",
                 "Platform", "Primitives", "Server", "Watch", .product(name: "Logging", package: "swift-log"),
             ]),
@@ -235,7 +246,8 @@ let package = Package(
         program(
             "martletutl", layer: "Programs",
             [
-                "Configuration", "Environment", "EtcdMessages", "Membership", "Node", "OfflineTools", "Platform",
+                "Backups", "Certificates", "Configuration", "Environment", "EtcdClient", "EtcdMessages", "GRPCCore",
+                "HTTPMessages", "Membership", "Node", "OfflineTools", "Platform",
                 "Primitives", "Recovery",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ]),
@@ -298,6 +310,8 @@ let package = Package(
                 "BoltStore", "EtcdMessages", "Environment", "MVCC", "Primitives", "SimulatedPlatform", "Simulation",
                 "Store",
             ]),
+        tests(of: "Backups", ["Environment", "EtcdMessages", "Primitives", "SimulatedPlatform", "Store"]),
+        tests(of: "Console", ["HTTPMessages", "Primitives"]),
         tests(of: "Leases", ["EtcdMessages", "Environment", "Primitives", "SimulatedPlatform", "Store"]),
         tests(of: "Auth", ["EtcdMessages", "Environment", "Primitives", "SimulatedPlatform", "Store"]),
         tests(of: "Membership", ["EtcdMessages", "Environment", "Primitives", "SimulatedPlatform", "Store"]),
@@ -312,8 +326,10 @@ let package = Package(
         tests(
             of: "Node",
             [
-                "AllocationCounting", "Apply", "Auth", "BoltStore", "EtcdMessages", "Environment", "Leases", "MVCC",
-                "Membership", "Metrics", "Primitives", "Raft", "SimulatedPlatform", "Snapshots", "Store", "Watch",
+                "AllocationCounting", "Apply", "Auth", "Backups", "BoltStore", "EtcdMessages", "Environment", "Leases",
+                "MVCC",
+                "Membership", "Metrics", "OfflineTools", "Primitives", "Raft", "SimulatedPlatform", "Snapshots",
+                "Store", "Watch",
                 "WriteAheadLog",
             ]),
         tests(

@@ -15,6 +15,7 @@ import Testing
         "Lease/LeaseTimeToLive", "Lease/LeaseLeases", "Cluster/MemberAdd", "Cluster/MemberRemove",
         "Cluster/MemberUpdate", "Cluster/MemberList",
         "Cluster/MemberPromote", "Maintenance/Alarm", "Maintenance/Status", "Maintenance/Hash", "Maintenance/HashKV",
+        "/martletpb.Statistics/Prefixes",
         "Maintenance/MoveLeader", "Maintenance/Downgrade", "Maintenance/Defragment", "Auth/AuthStatus",
         "Auth/AuthEnable", "Auth/AuthDisable", "Auth/Authenticate", "Auth/UserAdd", "Auth/UserGet", "Auth/UserList",
         "Auth/UserDelete", "Auth/UserChangePassword", "Auth/UserGrantRole", "Auth/UserRevokeRole", "Auth/RoleAdd",

@@ -126,6 +126,8 @@ import Testing
             Row("Maintenance/Defragment", .root, DefragmentRequest.self),
             Row("Maintenance/Hash", .root, HashRequest.self),
             Row("Maintenance/HashKV", .root, HashKVRequest.self),
+            Row("/martletpb.Statistics/Prefixes", .read, PrefixesRequest.self) { $0.prefix = Bytes(text: "k") },
+            Row("/martletpb.Statistics/Prefixes", .root, PrefixesRequest.self),
             Row("Maintenance/Snapshot", .root, SnapshotRequest.self),
             Row("Maintenance/MoveLeader", .root, MoveLeaderRequest.self),
             Row("Maintenance/Downgrade", .root, DowngradeRequest.self),

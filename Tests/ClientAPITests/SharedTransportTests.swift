@@ -37,12 +37,16 @@ import Testing
         _ = clients[number].deliver(to: frontEnds[number])
         shared.deliverEvents(of: frontEnds[number], to: handler)
         var messages: [Bytes] = []
-        _ = clients[number].poll(timeoutNanoseconds: 0) { if case .message(let message) = $1 { messages.append(message) } }
+        _ = clients[number].poll(timeoutNanoseconds: 0) {
+            if case .message(let message) = $1 { messages.append(message) }
+        }
         return messages
     }
 
     @Test func eachCallKeepsItsClientAndItsIdentity() {
-        let senders: [(frontEnd: Int, token: String?, name: Bytes?)] = [(0, "a", nil), (0, "b", nil), (0, nil, nil), (0, nil, [1]), (1, "a", nil)]
+        let senders: [(frontEnd: Int, token: String?, name: Bytes?)] = [
+            (0, "a", nil), (0, "b", nil), (0, nil, nil), (0, nil, [1]), (1, "a", nil),
+        ]
         for (number, token, name) in senders {
             clients[number].commonName = name
             let metadata = token.map { [GRPCMetadataEntry("token", $0)] } ?? []
@@ -51,7 +55,9 @@ import Testing
         }
         #expect(handler.calls.map { shared.metadata($0, "token")?.text } == senders.map(\.token))
         #expect(handler.calls.map(shared.commonName) == senders.map(\.name))
-        for (number, call) in handler.calls.enumerated() { shared.respond(to: call, prefix: RawSpan(), body: [UInt8(number)]) }
+        for (number, call) in handler.calls.enumerated() {
+            shared.respond(to: call, prefix: RawSpan(), body: [UInt8(number)])
+        }
         #expect(round(0) == [[0], [1], [2], [3]] && round(1) == [[4]] && shared.openCalls.isEmpty)
     }
 
@@ -63,7 +69,9 @@ import Testing
         #expect(clients[1].startUnary(EtcdMethod.range.path, message: []).index == first.index)
         shared.respond(to: handler.calls[0], prefix: RawSpan(), body: [1])
         #expect(round(1).isEmpty && handler.events.isEmpty)
-        for (call, byte) in zip(handler.calls, [1, 2] as Bytes) { shared.respond(to: call, prefix: RawSpan(), body: [byte]) }
+        for (call, byte) in zip(handler.calls, [1, 2] as Bytes) {
+            shared.respond(to: call, prefix: RawSpan(), body: [byte])
+        }
         #expect(round(1) == [[2]])
     }
 

@@ -259,11 +259,14 @@ extension TestMember: ReplicaEnvironment {
     }
 
     func run(_ job: ReadJob) { results.append(job.run()) }
+    func run(_ job: BackupJob) { Issue.record("backups are off") }
     func run(_ job: PasswordJob) {
         results.append(job.run(hasher: SimulatedPasswordHasher(), entropy: &passwordEntropy))
     }
     func run(_ job: InstallJob) { results.append(job.run(disk: disk)) }
-    func completion(_ result: JobResult) -> @Sendable () -> Void { { [releases] in releases.results.withLock { $0.append(result) } } }
+    func completion(_ result: JobResult) -> @Sendable () -> Void {
+        { [releases] in releases.results.withLock { $0.append(result) } }
+    }
     func replicaIsReady() { isReady = true }
     func replicaStopped(_ error: NodeError) { Issue.record("the member stopped: \(error)") }
     func report(_ event: NodeEvent) {}

@@ -23,6 +23,8 @@ tests:
       - {series: 'etcd_mvcc_db_total_size_in_bytes{job="etcd", instance="m1"}', values: 1000000000x60}
       - {series: 'etcd_mvcc_db_total_size_in_use_in_bytes{job="etcd", instance="m1"}', values: 900000000x60}
       - {series: 'martlet_certificate_expiration_timestamp_seconds{job="etcd", instance="m1"}', values: 1000000x60}
+      - {series: 'martlet_backup_last_success_timestamp_seconds{job="etcd", instance="m1"}', values: 0+60x60}
+      - {series: 'martlet_backup_interval_seconds{job="etcd", instance="m1"}', values: 10x60}
     promql_expr_test:
       - {expr: ALERTS, eval_time: 1h, exp_samples: []}
 
@@ -55,6 +57,8 @@ tests:
       - {series: 'etcd_mvcc_db_total_size_in_use_in_bytes{job="etcd", instance="m1"}', values: 900000000x60}
       - {series: 'etcd_debugging_server_alarms{job="etcd", instance="m1", server_id="1", alarm_type="NOSPACE"}', values: 1x60}
       - {series: 'martlet_certificate_expiration_timestamp_seconds{job="etcd", instance="m1"}', values: 600000x60}
+      - {series: 'martlet_backup_last_success_timestamp_seconds{job="etcd", instance="m1"}', values: 60x60}
+      - {series: 'martlet_backup_interval_seconds{job="etcd", instance="m1"}', values: 10x60}
     promql_expr_test:
       - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
         eval_time: 1h
@@ -76,3 +80,4 @@ tests:
           - {labels: '{alertname="etcdDatabaseHighFragmentationRatio", severity="warning"}', value: 1}
           - {labels: '{alertname="martletAlarm", severity="critical"}', value: 1}
           - {labels: '{alertname="martletCertificateExpires", severity="warning"}', value: 1}
+          - {labels: '{alertname="martletBackupIsLate", severity="warning"}', value: 1}

@@ -61,7 +61,8 @@ def sections(page: str) -> List[str]:
     return [found for section in text.split("\n## ") if (found := "".join(re.findall(r"^    (.*\n)", section, re.MULTILINE)))]
 
 
-@pytest.mark.parametrize("page, shares_data", [("operations.md", True), ("checking.md", True), ("tuning.md", False), ("disaster-recovery.md", False)])
+@pytest.mark.parametrize("page, shares_data", [("operations.md", True), ("checking.md", True), ("tuning.md", False), ("disaster-recovery.md", False),
+                                               ("backups.md", True), ("space.md", True), ("prefixes.md", True), ("console.md", True), ("overload.md", True)])
 def test_guide(page: str, shares_data: bool, tmp_path) -> None:
     """Runs a guide as one script. Its sections either share the running member's data directory, or are alternatives that need an empty one."""
     found = sections(f"docs/{page}")

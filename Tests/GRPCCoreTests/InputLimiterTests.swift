@@ -131,7 +131,8 @@ import Testing
                 // The beginning of a field whose value has 2 MB.
                 let start = HTTP2.frame(type: 1, flags: 0, stream: 1, [0, 1, 120, 0x7F, 0xFF, 0xFF, 0x7F])
                 let part = HTTP2.frame(type: 9, flags: 0, stream: 1, Bytes(repeating: 120, count: 8000))
-                connection.write(HTTP2.preface + HTTP2.settings + start + repeatElement(part, count: partCount).joined())
+                connection.write(
+                    HTTP2.preface + HTTP2.settings + start + repeatElement(part, count: partCount).joined())
                 return connection
             }
             let first = open(partCount: 9)

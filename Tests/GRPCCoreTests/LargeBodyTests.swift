@@ -24,7 +24,8 @@ import Testing
     @Test func allPartsArriveInOrder() throws {
         try withServer { server, client in
             runOnThread { try? respond(server) }
-            let isEqual = client.call(TestMethod.hold.path, message: []) == .success((0..<50).flatMap { [$0] + Self.part })
+            let isEqual =
+                client.call(TestMethod.hold.path, message: []) == .success((0..<50).flatMap { [$0] + Self.part })
             #expect(isEqual)
             #expect(server.wait { _ in isReleased.value })
         }

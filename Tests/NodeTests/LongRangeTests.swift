@@ -109,7 +109,9 @@ import Testing
             member.settle()
             #expect(member.unsent?.count == number + 1 && member.node.longRanges.waitingCount == 2 - number)
             #expect(member.hasResponse(member.range("key 100")))
-            #expect(try RangeResponse(decoding: #require(member.unsent?.last).response.body.joined()).kvs.count == Self.keyCount)
+            #expect(
+                try RangeResponse(decoding: #require(member.unsent?.last).response.body.joined()).kvs.count
+                    == Self.keyCount)
             member.complete(.responseReleased(token))
         }
     }

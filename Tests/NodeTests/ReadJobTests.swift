@@ -54,7 +54,8 @@ import Watch
             member.pump()
             for stream in [first, second] {
                 while let message = member.node.watches.nextMessage(stream) {
-                    revisions[stream, default: []] += try WatchResponse(decoding: message.body).events.compactMap(\.kv?.modRevision)
+                    revisions[stream, default: []] += try WatchResponse(decoding: message.body).events.compactMap(
+                        \.kv?.modRevision)
                 }
             }
         }

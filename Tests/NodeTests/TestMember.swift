@@ -26,6 +26,7 @@ final class TestMember {
     let writer: WALWriter
     var logJobs: [LogJob] = []
     var commitJob: CommitJob?
+    var backupJobs: [BackupJob] = []
     var readJobs: [ReadJob] = []
     /// All opened snapshots for clients, in order.
     private(set) var snapshots: [(token: RequestToken, snapshot: StoreSnapshot)] = []
@@ -102,13 +103,15 @@ final class TestMember {
                 #expect(commitJob == nil, "only one commit at a time")
                 commitJob = job
             case .read(let job): readJobs.append(job)
+            case .backup(let job): backupJobs.append(job)
             case .hashPassword: Issue.record("no test sends a password")
             case .install(.prepare(let preparation)): preparations.append(preparation)
             case .install(.dispose(let disposal)): disposals.append(disposal)
             case .install(let job): node.complete(job.run(disk: disk))
             case .respondLarge(let token, let response) where unsent != nil: unsent?.append((token, response))
             case .respondLarge(let token, let response):
-                replies.append((token, .success(EncodedResponse(revision: response.revision, body: response.body.joined()))))
+                replies.append(
+                    (token, .success(EncodedResponse(revision: response.revision, body: response.body.joined()))))
                 released.append(token)
             case .streamReady(let token): readyStreams.append(token)
             case .snapshotOpened(let token, let snapshot): snapshots.append((token, snapshot))

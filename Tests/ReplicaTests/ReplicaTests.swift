@@ -39,6 +39,7 @@ import WriteAheadLog
             results.append(job.run())
         }
         func run(_ job: ReadJob) { results.append(job.run()) }
+        func run(_ job: BackupJob) { Issue.record("backups are off") }
         func run(_ job: PasswordJob) { Issue.record("no password was sent") }
         func run(_ job: InstallJob) { results.append(job.run(disk: disk)) }
         func completion(_ result: JobResult) -> @Sendable () -> Void { { Issue.record("no range is long") } }

@@ -140,3 +140,11 @@ groups:
         annotations:
           summary: A certificate expires in less than a week.
           description: "{{ $labels.job }}: a certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
+
+      - alert: martletBackupIsLate
+        expr: time() - martlet_backup_last_success_timestamp_seconds > 2 * martlet_backup_interval_seconds + 300
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A member does not complete its backups.
+          description: "{{ $labels.job }}: search the log of {{ $labels.instance }} for `backup failed`."

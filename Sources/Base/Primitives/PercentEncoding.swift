@@ -29,4 +29,12 @@ package enum PercentEncoding {
         default: nil
         }
     }
+
+    /// Returns a key as printable ASCII. Different keys have different texts.
+    package static func printable(_ bytes: Bytes) -> String {
+        bytes.map { byte in
+            guard byte < 0x20 || byte > 0x7E || byte == UInt8(ascii: "%") else { return String(UnicodeScalar(byte)) }
+            return (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
+        }.joined()
+    }
 }

@@ -32,7 +32,7 @@ extension Applier {
             }
             outcome.operation = AppliedOperation(operation)
             try check(operation, Credentials(request.header))
-            let isWithinQuota = settings.quota.admits(operation, databaseByteCount: store.sizeByteCount)
+            let isWithinQuota = settings.quota.admits(operation, databaseByteCount: settings.quota.byteCount(of: store))
             let response = try execute(operation, index: index, &outcome)
             // The request is executed even if it exceeds the quota, because all members must have the same state. Only
             // the response is an error.

@@ -1,4 +1,5 @@
 package import EtcdMessages
+package import Store
 
 /// Estimates how many bytes a request adds to the backend (etcd v3.6 `server/storage/quota.go`).
 package enum QuotaCost {
@@ -28,6 +29,8 @@ package enum QuotaCost {
 package struct Quota: Equatable, Sendable {
     /// The limit in bytes; nil if there is none.
     package let limitByteCount: Int64?
+    /// True if free pages do not count. In etcd they do.
+    package var countsUsedSpace = false
 
     package static let defaultByteCount: Int64 = 2 * 1024 * 1024 * 1024
 
@@ -35,6 +38,9 @@ package struct Quota: Equatable, Sendable {
     package init(setting: Int64) {
         limitByteCount = setting < 0 ? nil : setting == 0 ? Self.defaultByteCount : setting
     }
+
+    /// Returns the size in bytes that counts towards the quota.
+    package func byteCount(of store: Store) -> Int { countsUsedSpace ? store.sizeInUseByteCount : store.sizeByteCount }
 
     /// Returns whether the quota permits an operation. Operations that add no data are always permitted.
     ///

@@ -13,6 +13,8 @@ package enum EtcdMethod: Int, CaseIterable, Sendable {
     case roleAdd, roleGet, roleList, roleDelete, roleGrantPermission, roleRevokePermission
     case lock, unlock
     case campaign, proclaim, leader, observe, resign
+    /// Only Martlet has this method.
+    case prefixes
 
     var path: String {
         switch self {
@@ -65,6 +67,7 @@ package enum EtcdMethod: Int, CaseIterable, Sendable {
         case .leader: "/v3electionpb.Election/Leader"
         case .observe: "/v3electionpb.Election/Observe"
         case .resign: "/v3electionpb.Election/Resign"
+        case .prefixes: "/martletpb.Statistics/Prefixes"
         }
     }
 

@@ -43,6 +43,8 @@ extension EtcdServices {
         case .proclaim: locks.proclaim(try decode(ProclaimRequest.self, message), token)
         case .leader: locks.leader(try decode(LeaderRequest.self, message), token)
         case .resign: locks.resign(try decode(ResignRequest.self, message), token)
+        case .prefixes:
+            try node.statistics.prefixes(try decode(PrefixesRequest.self, message), from: sender(token), token)
         case .defragment: try defragment(message, token)
         case .rangeStream, .watch, .leaseKeepAlive, .snapshot, .observe: unreachable("a stream is not a unary call")
         }
@@ -90,6 +92,7 @@ extension EtcdServices {
     private func range(_ message: RawSpan, _ token: RequestToken) throws(EtcdError) {
         let request = try decode(RangeRequest.self, message)
         try RequestChecks.check(request)
+        guard try admit(.range, message, reading: node.mvcc.estimatedByteCount(of: request), token) else { return }
         node.reads.range(request, from: sender(token), token)
     }
 
@@ -98,12 +101,14 @@ extension EtcdServices {
         // As in etcd, the quota is checked before the request is validated.
         guard node.quota.admits(cost: QuotaCost.of(request), token) else { return }
         try RequestChecks.check(request)
+        guard try admit(.put, message, token) else { return }
         node.proposals.propose(proposal, from: sender(token), token)
     }
 
     private func deleteRange(_ message: RawSpan, _ token: RequestToken) throws(EtcdError) {
         let (request, proposal) = try decodeProposal(.deleteRange, DeleteRangeRequest.self, message)
         try RequestChecks.check(request)
+        guard try admit(.deleteRange, message, reading: estimatedByteCount(of: request), token) else { return }
         node.proposals.propose(proposal, from: sender(token), token)
     }
 
@@ -111,6 +116,7 @@ extension EtcdServices {
         let (request, proposal) = try decodeProposal(.txn, TxnRequest.self, message)
         guard node.quota.admits(cost: QuotaCost.of(request), token) else { return }
         try RequestChecks.check(request, maxTxnOperations: settings.maxTxnOperationCount)
+        guard try admit(.txn, message, reading: estimatedByteCount(of: request), token) else { return }
         if RequestChecks.isReadOnly(request) {
             node.reads.readOnlyTxn(
                 request, isSerializable: RequestChecks.isSerializable(request), from: sender(token), token)

@@ -20,6 +20,10 @@ package struct EtcdServicesSettings: Sendable {
     package var reportedRequestNanoseconds: UInt64 = 300_000_000
     /// Receives the statistics of these requests, on the loop's thread.
     package var reportRequest: @Sendable (RequestStats) -> Void = { _ in }
+    /// Total cost in bytes of the large requests in progress, above which further ones wait (`Admission`).
+    package var capacityByteCount = 256 << 20
+    /// Receives the client of a request that was rejected because of overload, and the number of all such requests.
+    package var reportOverload: @Sendable (String, Int) -> Void = { _, _ in }
     /// The audit log; nil for none.
     package var audit: AuditOutput?
 
@@ -33,6 +37,7 @@ package final class EtcdServices: CallHandler {
     let node: Node
     let settings: EtcdServicesSettings
     let decoder = MessageDecoder()
+    package let admission: Admission
     let locks: LockManager
     private let transport: any CallTransport
     let responder: Responder
@@ -58,6 +63,7 @@ package final class EtcdServices: CallHandler {
         self.node = node
         self.transport = transport
         self.settings = settings
+        admission = Admission(capacity: settings.capacityByteCount, report: settings.reportOverload)
         responder = Responder(
             node: node, transport: transport, certificates: certificates,
             acceptsCommonNames: settings.acceptsCommonNames)
@@ -95,7 +101,7 @@ package final class EtcdServices: CallHandler {
         if !isEarly(call, MethodIndex(method.rawValue), message) { execute(method, message, call) }
     }
 
-    private func execute(_ method: EtcdMethod, _ message: RawSpan, _ call: CallID) {
+    func execute(_ method: EtcdMethod, _ message: RawSpan, _ call: CallID) {
         do throws(EtcdError) {
             try dispatch(method, message, RequestToken(call))
             executeLockEffects()
@@ -175,6 +181,7 @@ package final class EtcdServices: CallHandler {
         switch result {
         case .success(let response):
             if let stats = statsIfSlow(call, response) { settings.reportRequest(stats) }
+            admission.end(call)
             audit?.end(call, .success(response.revision))
             responder.respond(to: call, response)
         case .failure(let error): fail(call, error)
@@ -184,21 +191,26 @@ package final class EtcdServices: CallHandler {
     /// Sends the response to a long range.
     ///
     /// - Parameter whenReleased: Called on any thread once the transport no longer uses the body.
-    package func respond(to token: RequestToken, _ response: LargeResponse, whenReleased: @escaping @Sendable () -> Void) {
+    package func respond(
+        to token: RequestToken, _ response: LargeResponse, whenReleased: @escaping @Sendable () -> Void
+    ) {
         let call = CallID(token)
         if var stats = statsIfSlow(call, EncodedResponse(revision: response.revision, body: [])) {
             stats.responseCount = Int(response.keyCount)
             stats.responseByteCount += response.body.count
             settings.reportRequest(stats)
         }
+        admission.end(call)
         audit?.end(call, .success(response.revision))
         let header = responder.headerBytes(revision: response.revision)
-        unsafe transport.respond(to: call, prefix: header.span.bytes, body: LargeBody(response.body, whenReleased: whenReleased))
+        unsafe transport.respond(
+            to: call, prefix: header.span.bytes, body: LargeBody(response.body, whenReleased: whenReleased))
     }
 
     /// Rejects a unary call.
-    private func fail(_ call: CallID, _ error: EtcdError) {
+    func fail(_ call: CallID, _ error: EtcdError) {
         if let stats = statsIfSlow(call, nil) { settings.reportRequest(stats) }
+        admission.end(call)
         audit?.end(call, .failure(error))
         transport.fail(call, error)
     }
@@ -212,8 +224,8 @@ package final class EtcdServices: CallHandler {
             now > start, now - start > settings.reportedRequestNanoseconds
         else { return nil }
         return journal.stats(
-                call, peer: transport.peer(call) ?? "", nanoseconds: now - start, response: response?.body,
-                headerByteCount: response.map { responder.headerBytes(revision: $0.revision).count } ?? 0)
+            call, peer: transport.peer(call) ?? "", nanoseconds: now - start, response: response?.body,
+            headerByteCount: response.map { responder.headerBytes(revision: $0.revision).count } ?? 0)
     }
 
     /// Returns the text of a unary call's request for the log, or an empty text if the token belongs to another kind of
@@ -230,6 +242,7 @@ package final class EtcdServices: CallHandler {
         stream(call)?.ended(call)
         locks.cancel(RequestToken(call))
         node.longRanges.cancel(RequestToken(call))
+        admission.end(call)
         audit?.end(call, .failure(.callCanceled))
     }
 
@@ -251,12 +264,15 @@ package final class EtcdServices: CallHandler {
     /// Executes messages that waited, and ends the streams that require a leader if there has been none for too long.
     package func tick() {
         executeEarlyMessages()
+        executeWaitingRequests()
         for call in responder.leaders.tick(now: node.now, hasLeader: node.hasLeader) { end(call, .noLeader) }
     }
 
     /// Time of the next call of `tick` that is necessary, in nanoseconds of the monotonic clock.
     package var nextDeadline: UInt64 {
-        min(responder.leaders.nextDeadline, earlyMessages.nextDeadline(appliedIndex: node.raft.log.appliedIndex))
+        min(
+            admission.nextDeadline, responder.leaders.nextDeadline,
+            earlyMessages.nextDeadline(appliedIndex: node.raft.log.appliedIndex))
     }
 
     /// Ends all streams and pending lock requests, because the member is shutting down. Their clients reconnect to

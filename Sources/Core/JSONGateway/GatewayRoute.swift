@@ -42,6 +42,7 @@ struct GatewayRoutes: Sendable {
         add("kv/deleterange", .deleteRange, DeleteRangeRequest.schema, DeleteRangeResponse.schema)
         add("kv/txn", .txn, TxnRequest.schema, TxnResponse.schema)
         add("kv/compaction", .compact, CompactionRequest.schema, CompactionResponse.schema)
+        add("martlet/prefixes", .prefixes, PrefixesRequest.schema, PrefixesResponse.schema)
         add("watch", .watch, WatchRequest.schema, WatchResponse.schema)
     }
 

@@ -188,7 +188,11 @@ package final class GatewayTransport: CallTransport {
         let isStream = call.request.route.kind != .unary
         call.request.exchange.send {
             if call.hasSent { return .end(GatewayError.chunk(error)) }
-            return .response(isStream ? GatewayError.streamResponse(error) : GatewayError.response(error))
+            var response = isStream ? GatewayError.streamResponse(error) : GatewayError.response(error)
+            if error == .overloaded {
+                response.fields.append(HTTPField("Retry-After", "\(EtcdError.retryDelaySeconds)"))
+            }
+            return .response(response)
         }
     }
 

@@ -32,7 +32,9 @@ package final class Lessor {
         guard let record, record.id != 0 else { return "a record in bucket lease is malformed" }
         let id = LeaseID(record.id)
         guard table.index(of: id) == nil else { return "bucket lease has two records of lease \(id)" }
-        _ = table.insert(Lease(id: id, grantedTTLSeconds: max(record.ttl, minTTLSeconds), checkpointedTTLSeconds: record.remainingTTL))
+        _ = table.insert(
+            Lease(
+                id: id, grantedTTLSeconds: max(record.ttl, minTTLSeconds), checkpointedTTLSeconds: record.remainingTTL))
         return nil
     }
 

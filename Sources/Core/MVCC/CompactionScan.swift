@@ -14,17 +14,21 @@ package struct CompactionScan: Sendable {
     package func run() throws(MVCCError) -> CompactionBatch {
         // At least one record is always kept: a change at the compaction's revision.
         var batch = CompactionBatch(
-            hasher: job.hasher ?? RecordHasher(revision: job.revision, compactedRevision: job.previousRevision, hashesAll: false))
+            hasher: job.hasher
+                ?? RecordHasher(revision: job.revision, compactedRevision: job.previousRevision, hashesAll: false))
         var byteCount = 0
         let end = Revision(main: job.revision + 1, sub: 0).bucketKey()
         try view.scanRecords(from: job.recordPosition, to: end) { (key, value) throws(StoreError) in
             let record = try BucketRecord(key: key, value: value)
-            let isKept = index.find(record.name(in: value))?.kept(compactingAt: job.revision)?.revision == record.revision
+            let isKept =
+                index.find(record.name(in: value))?.kept(compactingAt: job.revision)?.revision == record.revision
             batch.hasher.add(record, key: key, value: value) { isKept }
             if !isKept { batch.deletedKeys.append(Bytes(copying: key)) }
             batch.recordCount += 1
             byteCount += value.byteCount
-            if batch.recordCount == maxRecordCount || byteCount >= maxByteCount { batch.next = Bytes(copying: key) + [0] }
+            if batch.recordCount == maxRecordCount || byteCount >= maxByteCount {
+                batch.next = Bytes(copying: key) + [0]
+            }
             return batch.next == nil
         }
         return batch

@@ -1,14 +1,15 @@
 internal import Primitives
 
-/// The revision and kind of a change. It takes only 16 bytes, because the index has one for each record.
+/// The revision, kind and size of a change. It takes only 16 bytes, because the index has one for each record.
 struct KeyChange: Equatable, Sendable {
     /// Maximum main revision accepted from a file: far above any real revision, and far from an overflow.
     static let greatestMain: Int64 = 1 << 62
-    /// Maximum sub revision that fits beside the two flags.
-    static let greatestSub: Int64 = 1 << 60
+    /// Maximum sub revision that fits beside the size and the flags.
+    static let greatestSub: Int64 = 1 << 32 - 1
+    private static let greatestByteCount = 1 << 30 - 1
 
     let main: Int64
-    /// The sub revision, followed by the flag for a lease and the flag for a deletion (lowest bit).
+    /// The sub revision (32 bits), the length of the record (30 bits), the flag for a lease and the flag for a deletion (lowest bit).
     let subAndMarks: UInt64
 
     init(main: Int64, subAndMarks: UInt64) {
@@ -17,12 +18,16 @@ struct KeyChange: Equatable, Sendable {
     }
 
     /// - Precondition: `revision.sub` is between 0 and `greatestSub`.
-    init(_ revision: Revision, isTombstone: Bool, hasLease: Bool) {
+    init(_ revision: Revision, isTombstone: Bool, hasLease: Bool, byteCount: Int = 0) {
         main = revision.main
-        subAndMarks = UInt64(revision.sub) << 2 | (hasLease ? 2 : 0) | (isTombstone ? 1 : 0)
+        subAndMarks =
+            UInt64(revision.sub) << 32 | UInt64(min(byteCount, Self.greatestByteCount)) << 2 | (hasLease ? 2 : 0)
+            | (isTombstone ? 1 : 0)
     }
 
-    var revision: Revision { Revision(main: main, sub: Int64(subAndMarks >> 2)) }
+    var revision: Revision { Revision(main: main, sub: Int64(subAndMarks >> 32)) }
+    /// Length of the record in bytes.
+    var byteCount: Int { Int(subAndMarks >> 2) & Self.greatestByteCount }
     var isTombstone: Bool { subAndMarks & 1 != 0 }
     /// True if the record has a lease. Without this flag, the record would have to be read to find out.
     var hasLease: Bool { subAndMarks & 2 != 0 }
@@ -49,6 +54,7 @@ struct IndexEntry: Sendable {
     }
 
     var isLive: Bool { !newest.isTombstone }
+    var liveByteCount: Int { isLive ? newest.byteCount : 0 }
 
     /// Returns the create revision and version of a key after a put at `main`.
     ///
@@ -78,6 +84,8 @@ struct IndexEntry: Sendable {
         guard let change = change(at: main), !change.isTombstone else { return nil }
         return change
     }
+
+    func changeCount(after main: Int64) -> Int { newest.main <= main ? 0 : past.count - pastIndex(at: main) }
 
     /// Returns the index in `past` of the newest change at or before `main`; -1 if there is none.
     private func pastIndex(at main: Int64) -> Int {

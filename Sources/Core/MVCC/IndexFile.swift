@@ -11,7 +11,7 @@ package import Primitives
 /// others   leaf ...
 /// leaf     number of keys, length of each key, the keys, entry of each key
 /// entry    create revision, version, number of earlier changes, all changes (oldest first)
-/// change   main revision, sub revision and flags
+/// change   main revision, sub revision with size and flags
 /// ```
 /// All numbers in the contents are varints.
 package struct IndexFile: Sendable {
@@ -106,7 +106,8 @@ package struct IndexFile: Sendable {
         while let block = nextBlock() {
             if block.isEmpty {
                 return IndexFile(
-                    index: loader.finish(), compactedRevision: Int64(bitPattern: compacted), storeState: Bytes(first[head.position...]))
+                    index: loader.finish(), compactedRevision: Int64(bitPattern: compacted),
+                    storeState: Bytes(first[head.position...]))
             }
             var decoder = BlockDecoder(block: block, position: 0)
             while decoder.position < block.count {
@@ -123,13 +124,16 @@ private struct BlockDecoder {
     var position: Int
 
     mutating func leaf() -> IndexNode? {
-        guard let count = count(), (1...IndexNode.leafCapacity).contains(count), let keys = keys(count: count) else { return nil }
+        guard let count = count(), (1...IndexNode.leafCapacity).contains(count), let keys = keys(count: count) else {
+            return nil
+        }
         let leaf = IndexNode()
         leaf.keys = keys
         leaf.entries.reserveCapacity(count)
         for _ in 0..<count {
             guard let entry = entry() else { return nil }
             leaf.stableSince = max(leaf.stableSince, entry.newest.main)
+            leaf.usage.add(entry)
             leaf.entries.append(entry)
         }
         return leaf

@@ -26,6 +26,7 @@ final class IndexNode: @unchecked Sendable {
     var liveCounts: [Int] = []
     /// A main revision after which no key in this subtree was created or deleted. The counts are valid from it on.
     var stableSince: Int64 = 0
+    var usage = KeyUsage()
 
     init() {}
 
@@ -36,6 +37,7 @@ final class IndexNode: @unchecked Sendable {
         node.children = children
         node.liveCounts = liveCounts
         node.stableSince = stableSince
+        node.usage = usage
         return node
     }
 
@@ -85,6 +87,10 @@ final class IndexNode: @unchecked Sendable {
     func split(isAppended: Bool) -> (separator: Bytes, right: IndexNode) {
         let right = IndexNode()
         right.stableSince = stableSince
+        defer {
+            right.sumUsage()
+            usage.subtract(right.usage)
+        }
         if isLeaf {
             let index = isAppended ? count - 1 : count / 2
             right.keys = keys.split(at: index)
@@ -146,6 +152,7 @@ final class IndexNode: @unchecked Sendable {
         node.children.append(contentsOf: right.children)
         node.liveCounts.append(contentsOf: right.liveCounts)
         node.stableSince = max(node.stableSince, right.stableSince)
+        node.usage.add(right.usage)
         liveCounts[left] += liveCounts[left + 1]
         children.remove(at: left + 1)
         liveCounts.remove(at: left + 1)

@@ -129,7 +129,7 @@ struct KeyIndex: Sendable {
     /// Adds a change of `key`. It must be newer than all existing changes of this key.
     mutating func append(_ change: KeyChange, to key: Bytes, createRevision: Int64, version: Int64) {
         if !isKnownUniquelyReferenced(&root) { root = root.copy() }
-        let addition = Addition(key: key, change: change, createRevision: createRevision, version: version)
+        var addition = Addition(key: key, change: change, createRevision: createRevision, version: version)
         guard let (separator, right) = addition.apply(to: root).split else { return }
         let left = root
         root = IndexNode()
@@ -137,6 +137,7 @@ struct KeyIndex: Sendable {
         root.children = [left, right]
         root.liveCounts = [left.liveCount, right.liveCount]
         root.stableSince = left.stableSince
+        root.sumUsage()
     }
 
     // MARK: Compacting
@@ -172,7 +173,9 @@ struct KeyIndex: Sendable {
     private static func compact(_ node: IndexNode, at position: Bytes, main: Int64) {
         if !node.isLeaf {
             let index = node.childIndex(of: position)
+            node.usage.subtract(node.children[index].usage)
             compact(node.uniqueChild(index), at: position, main: main)
+            node.usage.add(node.children[index].usage)
             node.repairChild(index)
             return
         }
@@ -180,6 +183,7 @@ struct KeyIndex: Sendable {
             node.entries.remove(at: index)
             node.keys.remove(at: index)
         }
+        node.sumUsage()
     }
 }
 
@@ -189,15 +193,18 @@ private struct Addition {
     var change: KeyChange
     var createRevision: Int64
     var version: Int64
+    /// Length in bytes of the record that was current before. Set in the leaf.
+    var replacedByteCount = 0
 
     /// Applies the change to the subtree of `node`.
     ///
     /// - Precondition: `node` has no other references.
     /// - Returns: The change in the number of live keys, and the new right sibling if the node was split.
-    func apply(to node: IndexNode) -> (growth: Int, split: (separator: Bytes, right: IndexNode)?) {
+    mutating func apply(to node: IndexNode) -> (growth: Int, split: (separator: Bytes, right: IndexNode)?) {
         if node.isLeaf { return applyToLeaf(node) }
         let index = node.childIndex(of: key)
         let (growth, split) = apply(to: node.uniqueChild(index))
+        node.usage.add(change, replacing: replacedByteCount)
         if growth != 0 { noteGrowth(of: node) }
         guard let (separator, right) = split else {
             node.liveCounts[index] += growth
@@ -213,8 +220,11 @@ private struct Addition {
 
     private func noteGrowth(of node: IndexNode) { node.stableSince = max(node.stableSince, change.main) }
 
-    private func applyToLeaf(_ node: IndexNode) -> (growth: Int, split: (separator: Bytes, right: IndexNode)?) {
+    private mutating func applyToLeaf(_ node: IndexNode) -> (growth: Int, split: (separator: Bytes, right: IndexNode)?)
+    {
         let (index, isFound) = node.keys.search(key)
+        replacedByteCount = isFound ? node.entries[index].liveByteCount : 0
+        node.usage.add(change, replacing: replacedByteCount)
         let livesAfter = change.isTombstone ? 0 : 1
         if isFound {
             let livesBefore = node.entries[index].isLive ? 1 : 0

@@ -22,6 +22,7 @@ struct KeyIndexLoader {
             leaf.entries.reserveCapacity(IndexNode.leafCapacity)
         }
         leaf.keys.insert(key, at: leaf.keys.count)
+        leaf.usage.add(entry)
         leaf.entries.append(entry)
         leaf.stableSince = max(leaf.stableSince, entry.newest.main)
     }
@@ -29,7 +30,9 @@ struct KeyIndexLoader {
     /// Adds a complete leaf with at least one key. Returns false unless its keys follow all keys added before.
     mutating func append(_ next: IndexNode) -> Bool {
         if leaf.count > 0 {
-            guard case let (last, first) = (leaf.keys[leaf.count - 1], next.keys[0]), last.precedes(first) else { return false }
+            guard case let (last, first) = (leaf.keys[leaf.count - 1], next.keys[0]), last.precedes(first) else {
+                return false
+            }
             separators.append(IndexNode.separator(last, first))
             leaves.append(leaf)
         }
@@ -85,7 +88,10 @@ struct KeyIndexLoader {
         } else {
             above.append(branch)
         }
-        for branch in above { branch.stableSince = branch.children.reduce(0) { max($0, $1.stableSince) } }
+        for branch in above {
+            branch.stableSince = branch.children.reduce(0) { max($0, $1.stableSince) }
+            branch.sumUsage()
+        }
         return (above, separatorsAbove)
     }
 }

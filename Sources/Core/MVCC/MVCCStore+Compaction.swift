@@ -82,7 +82,8 @@ extension MVCCStore {
     /// `remove`.
     package func beginCompactionScan(recordCount: Int, byteCount: Int) -> CompactionScan {
         CompactionScan(
-            view: store.sharedView(), index: index, job: compactions[0], maxRecordCount: recordCount, maxByteCount: byteCount)
+            view: store.sharedView(), index: index, job: compactions[0], maxRecordCount: recordCount,
+            maxByteCount: byteCount)
     }
 
     /// Removes the records that a scan has found. Returns the number of records that it has read.

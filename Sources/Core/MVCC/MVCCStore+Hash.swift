@@ -42,6 +42,9 @@ extension MVCCStore {
             headerRevision: currentRevision)
     }
 
+    /// CRC-32C of the records in `lastChanges`.
+    package var lastChangesChecksum: UInt32 { lastChanges.reduce(into: CRC32C()) { $0.update($1.record) }.value }
+
     /// Starts a checksum of all buckets.
     package func beginHash() -> BackendHashJob {
         BackendHashJob(view: store.view(), headerRevision: currentRevision)

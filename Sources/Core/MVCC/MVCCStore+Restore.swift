@@ -53,8 +53,7 @@ extension MVCCStore {
     /// If the database has changed, the compaction and the writes since then are applied to the index. The result is used only if
     /// the older records match it, because anything may have happened to the database.
     private func loadIndex(_ saved: consuming IndexFile, _ report: (RestoreProgress) -> Void) throws(MVCCError) {
-        // A loaded index has no later change than this.
-        let savedRevision = saved.index.root.stableSince
+        let savedRevision = saved.index.root.usage.lastRevision
         var loaded = exchange(&saved.index, with: KeyIndex())
         if saved.storeState == store.committedState {
             (index, indexOrigin, currentRevision) = (loaded, .loaded, max(1, savedRevision))
@@ -68,7 +67,8 @@ extension MVCCStore {
             if change.main <= savedRevision {
                 found.add(change, key: key)
             } else if found == expected {
-                loaded.append(change, to: Bytes(copying: key), createRevision: fields.createRevision, version: fields.version)
+                loaded.append(
+                    change, to: Bytes(copying: key), createRevision: fields.createRevision, version: fields.version)
             }
         }
         if found == expected { (index, indexOrigin) = (loaded, .updated) }
@@ -94,7 +94,9 @@ extension MVCCStore {
                 throw .corrupt("revision \(revision) is out of bounds")
             }
             visit(
-                KeyChange(revision, isTombstone: record.isTombstone, hasLease: record.fields.lease != 0),
+                KeyChange(
+                    revision, isTombstone: record.isTombstone, hasLease: record.fields.lease != 0,
+                    byteCount: value.byteCount),
                 value.extracting(record.fields.key), record.fields)
             currentRevision = max(currentRevision, revision.main)
             progress.recordCount += 1
@@ -140,7 +142,7 @@ package enum IndexOrigin: Sendable {
     case rebuilt
 }
 
-/// A checksum of the keys, revisions and flags of records that does not depend on their order.
+/// A checksum of the keys, revisions, sizes and flags of records that does not depend on their order.
 private struct RecordDigest: Equatable {
     private var sum: UInt64 = 0
 

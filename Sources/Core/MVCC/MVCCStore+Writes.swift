@@ -184,7 +184,7 @@ extension MVCCStore {
     ) {
         let revision = transaction.nextRevision
         index.append(
-            KeyChange(revision, isTombstone: isTombstone, hasLease: hasLease), to: key,
+            KeyChange(revision, isTombstone: isTombstone, hasLease: hasLease, byteCount: record.count), to: key,
             createRevision: createRevision, version: version)
         store.put(.key, key: revision.bucketKey(isTombstone: isTombstone), value: record)
         transaction.changes.append(RecordChange(revision: revision, isTombstone: isTombstone, record: record))

@@ -32,7 +32,8 @@ package final class MVCCStore: RangeSource {
     ///
     /// - Throws: `.store` if a record cannot be read or is malformed.
     package init(
-        store: Store, settings: MVCCSettings = MVCCSettings(), savedIndex: consuming IndexFile? = nil, report: (RestoreProgress) -> Void = { _ in }
+        store: Store, settings: MVCCSettings = MVCCSettings(), savedIndex: consuming IndexFile? = nil,
+        report: (RestoreProgress) -> Void = { _ in }
     ) throws(MVCCError) {
         self.store = store
         self.settings = settings

@@ -40,7 +40,9 @@ package final class PinnedRange: RangeSource, @unchecked Sendable {
         guard record.byteCount >= lendingByteCount, !cursor.request.keysOnly else { return false }
         unsafe record.withUnsafeBytes { bytes in
             // Accesses each page, so that this thread waits for the disk instead of the thread that sends the response.
-            for offset in stride(from: bytes.count - 1, through: 0, by: -Self.pageByteCount) { unsafe touchedSum &+= bytes[offset] }
+            for offset in stride(from: bytes.count - 1, through: 0, by: -Self.pageByteCount) {
+                unsafe touchedSum &+= bytes[offset]
+            }
             unsafe cursor.append(lent: bytes)
         }
         return true

@@ -32,11 +32,14 @@ package final class Node {
     package let reads: Reads
     package let longRanges: LongRanges
     package let rangeStreams: RangeStreams
+    package let statistics: Statistics
     package let watches: Watches
     package let leases: LeaseKeeper
     package let users: Users
     package let backend: Backend
     package let indexCheckpoints: IndexCheckpoints
+    /// Nil if backups are off.
+    package let backups: BackupScheduler?
     package let defragmentation: Defragmentation
     package let clientSnapshots: ClientSnapshots
     private let clock: RaftClock
@@ -65,6 +68,7 @@ package final class Node {
         leadership = Leadership(state, peers: peers)
         backend = Backend(state)
         indexCheckpoints = IndexCheckpoints(state, backend: backend)
+        backups = state.settings.backups.map { [backend] in BackupScheduler(state, backend: backend, settings: $0) }
         defragmentation = Defragmentation(state, backend: backend)
         snapshotRecords = SnapshotRecords(state, lastIndex: snapshotIndex, forcedIndex: forcedSnapshotIndex)
         clientSnapshots = ClientSnapshots(state, backend: backend)
@@ -76,6 +80,7 @@ package final class Node {
         longRanges = LongRanges(state)
         reads = Reads(state, leadership: leadership, longRanges: longRanges)
         rangeStreams = RangeStreams(state, reads: reads)
+        statistics = Statistics(state)
         watches = Watches(state)
         leases = LeaseKeeper(state, proposals: proposals, reads: reads, leaderRequests: leaderRequests)
         users = Users(state, proposals: proposals, reads: reads, leadership: leadership)
@@ -89,15 +94,20 @@ package final class Node {
             state, clock: clock, proposals: proposals, reads: reads, watches: watches, leases: leases, peers: peers,
             members: members, versions: versions, compactions: compactions, snapshotRecords: snapshotRecords,
             peerSnapshots: peerSnapshots, installer: snapshotInstaller)
-        components = [
+        replication.backups = backups
+        let all: [(any Component)?] = [
             // Time, and work that leads to proposals.
             clock, peers, leadership, proposals, leases, leaderRequests, corruptionChecks,
+            SpaceManager(state, proposals: proposals, defragmentation: defragmentation),
             // Writes the proposals to the log, and applies committed entries.
             replication,
             // Work that depends on applied entries.
-            compactions, reads, longRanges, rangeStreams, clientSnapshots, peerSnapshots, backend, defragmentation,
+            compactions, reads, longRanges, rangeStreams, clientSnapshots, peerSnapshots, backups, backend,
+            defragmentation,
             snapshotRecords, snapshotInstaller, versions, publication, members, watches, users, indexCheckpoints,
+            statistics,
         ]
+        components = all.compactMap(\.self)
     }
 
     // MARK: State
@@ -173,6 +183,7 @@ package final class Node {
         case .rangeChunkRead(let job, let error): rangeStreams.read(job, error)
         case .historyRead(let job, let result): watches.read(job, result)
         case .compactionRead(let scan, let result): compactions.read(scan, result)
+        case .prefixesRead(let token, let response): statistics.computed(token, response)
         case .hashed(let job, let result, _):
             reads.hashed(job)
             if job.token == CorruptionChecks.token {
@@ -184,6 +195,7 @@ package final class Node {
         case .passwordHashed(let number, let outcome): users.completed(number, outcome)
         case .snapshotPrepared(let prepared): snapshotInstaller.prepared(prepared)
         case .indexSaved(let error): indexCheckpoints.written(error)
+        case .backedUp(let job, let outcome): backups?.completed(job, outcome)
         case .disposed: break
         // No response that depends on the job is sent (ordering rule 5).
         case .failed(let error): state.stop(error)

@@ -15,6 +15,8 @@ package enum NodeEffect {
     indirect case commit(CommitJob)
     /// Read from an immutable view of the store.
     indirect case read(ReadJob)
+    /// Write a backup.
+    indirect case backup(BackupJob)
     /// Hash a password.
     indirect case hashPassword(PasswordJob)
     /// Install a snapshot from the leader, or release large resources.

@@ -18,6 +18,15 @@ package enum NodeEvent: Equatable, Sendable {
     case snapshotInstalled(LogIndex)
     /// The key index could not be saved for this reason.
     case indexNotSaved(String)
+    /// The database is close to its quota.
+    case spaceIsLow
+    case compactedForSpace(revision: Int64)
+    /// This member has cleared its NOSPACE alarm.
+    case disarmedNoSpace
+    /// A backup has failed for this reason, and is repeated later.
+    case backupFailed(String)
+    /// A snapshot with this revision was added to the backups.
+    case backupStarted(revision: Int64)
     /// A request about users or roles succeeded.
     case userChange(UserChange)
     /// A client sent a wrong password for this user.

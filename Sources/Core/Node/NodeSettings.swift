@@ -57,6 +57,9 @@ package struct NodeSettings: Sendable {
     package var maxRequestByteCount = Limits.maxRequestByteCount
     /// `--quota-backend-bytes`; 0 for 2 GiB, negative for no quota.
     package var quotaByteCount: Int64 = 0
+    package var space = SpaceSettings()
+    /// Nil for no backups.
+    package var backups: BackupSettings?
     /// Number of records that a compaction visits between two pauses (`--experimental-compaction-batch-limit`).
     package var compactionBatchCount = 1000
     /// Length of these pauses, in nanoseconds (`--experimental-compaction-sleep-interval`).

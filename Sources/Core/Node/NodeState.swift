@@ -59,8 +59,9 @@ package final class NodeState {
 
     func isLeader(in term: Term) -> Bool { isLeader && raft.term == term }
 
-    /// Unix time in seconds, computed from the time since the last `setUnixTime`.
-    var unixSeconds: Int64 { (unixNanosecondsAtZero &+ Int64(truncatingIfNeeded: now)) / 1_000_000_000 }
+    /// Unix time, computed from the time since the last `setUnixTime`.
+    var unixNanoseconds: Int64 { unixNanosecondsAtZero &+ Int64(truncatingIfNeeded: now) }
+    var unixSeconds: Int64 { unixNanoseconds / 1_000_000_000 }
 
     func setUnixTime(nanoseconds: Int64) {
         unixNanosecondsAtZero = nanoseconds &- Int64(truncatingIfNeeded: now)

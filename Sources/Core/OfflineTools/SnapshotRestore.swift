@@ -34,6 +34,8 @@ package struct SnapshotRestore {
     /// The number to add to the snapshot's revision. All revisions of the snapshot then count as compacted, so that
     /// clients discard what they have cached. 0 keeps the revision.
     package var revisionIncrease: UInt64 = 0
+    /// Changes the copy of the database first. Returns a further increase of the revision.
+    var update: (Store) throws(OfflineError) -> UInt64 = { _ in 0 }
 
     private static let unfinishedName = "restore.tmp"
 
@@ -101,13 +103,14 @@ package struct SnapshotRestore {
     private func changeDatabase(_ file: BackendFile, _ bootstrap: ClusterBootstrap) throws(OfflineError) {
         let store = try file.openExisting()
         defer { store.close() }
+        let increase = try revisionIncrease + update(store)
         try reporting { () throws(StoreError) in
             let cluster = try Cluster(store: store)
             cluster.replace(
                 by: MembershipImage(
                     members: bootstrap.members, version: cluster.version, confState: bootstrap.confState))
         }
-        if revisionIncrease > 0 { try increaseRevision(store) }
+        if increase > 0 { try increaseRevision(store, by: increase) }
         let index = UInt64(bootstrap.members.count)
         store.put(.meta, key: MetaKey.consistentIndex, value: Bytes(bigEndian: index))
         store.put(.meta, key: MetaKey.term, value: Bytes(bigEndian: ClusterBootstrap.term.rawValue))
@@ -116,7 +119,7 @@ package struct SnapshotRestore {
 
     /// Adds an empty record with the new revision, and schedules a compaction there. Members execute it when they
     /// start.
-    private func increaseRevision(_ store: Store) throws(OfflineError) {
+    private func increaseRevision(_ store: Store, by revisionIncrease: UInt64) throws(OfflineError) {
         let latest = try reporting { () throws(MVCCError) in try MVCCStore(store: store).currentRevision }
         guard revisionIncrease <= UInt64(MVCCStore.greatestRevision - latest) else {
             throw OfflineError("revision \(latest) cannot be increased by \(revisionIncrease)")

@@ -49,6 +49,7 @@ package final class Replica {
         case .log(let job): environment.run(job)
         case .commit(let job): environment.run(job)
         case .read(let job): environment.run(job)
+        case .backup(let job): environment.run(job)
         case .hashPassword(let job): environment.run(job)
         case .install(let job): environment.run(job)
         case .send(let messages): environment.send(messages)

@@ -14,6 +14,8 @@ package protocol ReplicaEnvironment: AnyObject {
     func run(_ job: CommitJob)
     /// Reads from an immutable view of the store. Short jobs may overtake other reads.
     func run(_ job: ReadJob)
+    /// Writes a backup. Only called with `NodeSettings.backups`.
+    func run(_ job: BackupJob)
     /// Hashes a password, with secure random numbers.
     func run(_ job: PasswordJob)
     /// Installs a snapshot from the leader, or releases large resources.

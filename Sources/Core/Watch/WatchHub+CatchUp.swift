@@ -36,7 +36,8 @@ extension WatchHub {
         if jobWatchers.isEmpty { return nil }
         for watcher in jobWatchers { watcher.isInJob = true }
         return HistoryJob(
-            history: mvcc.pinHistory(), start: start, ranges: jobWatchers.map { ($0.lower, $0.upper) }, settings: settings)
+            history: mvcc.pinHistory(), start: start, ranges: jobWatchers.map { ($0.lower, $0.upper) },
+            settings: settings)
     }
 
     /// Passes the changes that a job has found to its watchers, as if a slice had read them.

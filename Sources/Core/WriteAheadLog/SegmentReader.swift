@@ -72,7 +72,9 @@ struct SegmentReader {
         let bytes = unsafe window.span.bytes
         while case let start = offset - windowOffset + FrameLength.byteCount, start <= bytes.byteCount {
             let word = unsafe bytes.unsafeLoadUnaligned(fromByteOffset: start - FrameLength.byteCount, as: UInt64.self)
-            guard let length = FrameLength(encoded: word.littleEndian), length.paddedByteCount <= bytes.byteCount - start else { break }
+            guard let length = FrameLength(encoded: word.littleEndian),
+                length.paddedByteCount <= bytes.byteCount - start
+            else { break }
             let record = bytes.extracting(start..<start + length.recordByteCount)
             guard let entry = PlainEntry(record), entry.index <= index else { break }
             unsafe record.extracting(entry.dataOffset...).withUnsafeBytes { unsafe crc.update($0) }

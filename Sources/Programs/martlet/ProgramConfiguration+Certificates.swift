@@ -55,7 +55,7 @@ extension ProgramConfiguration {
                 "TLS key/cert (--cert-file, --key-file) must be provided for client url \(url.text) with HTTPS scheme")
         }
         noteIgnoredCertificates(files, urls, "client-")
-        try Self.checkCertificates(files, server.metricsListenURLs)
+        try Self.checkCertificates(files, server.metricsListenURLs + server.consoleListenURLs)
     }
 
     /// Replaces missing certificates by a self-signed one (etcd v3.6 `server/embed/config.go`, `ClientSelfCert`).

@@ -10,14 +10,15 @@ extension ProgramConfiguration {
         server.clientListenURLs = flags.urls("listen-client-urls")
         server.httpListenURLs = flags.urls("listen-client-http-urls")
         server.metricsListenURLs = flags.urls("listen-metrics-urls")
+        server.consoleListenURLs = flags.urls("listen-console-urls")
         let served = server.peerListenURLs + server.clientListenURLs + server.httpListenURLs
         for url in served { try url.checkIsBindable() }
         if server.httpListenURLs.isEmpty {
             notes.append(
                 Note("Running http and grpc server on single port. This is not recommended for production."))
         }
-        for url in server.metricsListenURLs { try url.checkIsBindable() }
-        for url in served + server.metricsListenURLs { _ = try url.listenAddress() }
+        for url in server.metricsListenURLs + server.consoleListenURLs { try url.checkIsBindable() }
+        for url in served + server.metricsListenURLs + server.consoleListenURLs { _ = try url.listenAddress() }
         try readPeerCertificates(flags)
         try readClientCertificates(flags)
         server.acceptor.sharesPorts = flags.boolean("socket-reuse-port")

@@ -122,8 +122,6 @@ extension ProgramConfiguration {
         server.servesGateway = flags.boolean("enable-grpc-gateway")
         server.grpc.maxUnreadByteCount = SystemMemory.byteCount() / 4
         server.node.responseByteCount = min(server.node.responseByteCount, SystemMemory.byteCount() / 16)
-        let frontEndCount = Int(min(64, flags.unsigned("grpc-front-ends")))
-        server.frontEndCount = frontEndCount > 0 ? frontEndCount : max(1, min(8, SystemCores.count() / 2))
         server.grpc.maxConcurrentStreams = UInt32(clamping: flags.unsigned("max-concurrent-streams"))
         func duration(_ flag: String, _ use: (UInt64) -> Void) {
             if case let time = flags.nanoseconds(flag), time > 0 { use(UInt64(time)) }

@@ -51,6 +51,7 @@ struct ProgramConfiguration {
         try check(flags)
         try readTLSProtocols(flags)
         try readLimits(flags)
+        try readAdditions(flags)
         try readTokens(flags)
         for flag in ["key-file", "peer-key-file", "peer-client-key-file", "discovery-key"] {
             try checkPrivateKey(flags.text(flag))
@@ -68,7 +69,7 @@ struct ProgramConfiguration {
         }
     }
 
-    private static func absolute(_ path: String) -> String {
+    static func absolute(_ path: String) -> String {
         path.hasPrefix("/") ? path : WorkingDirectory.path + "/" + path
     }
 

@@ -6,10 +6,11 @@ internal import Primitives
 struct OfflineCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "martletutl",
-        abstract: "Reads, restores and repairs the files of a member that is not running.",
+        abstract:
+            "Reads, restores and repairs the files of a member that is not running, and helps to operate a cluster.",
         subcommands: [
             SnapshotCommand.self, CheckCommand.self, DefragCommand.self, HashKVCommand.self, MigrateCommand.self,
-            VersionCommand.self, CompletionCommand.self,
+            BackupCommand.self, TopCommand.self, ReplaceMemberCommand.self, VersionCommand.self, CompletionCommand.self,
         ])
 }
 

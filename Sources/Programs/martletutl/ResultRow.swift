@@ -56,4 +56,26 @@ struct ResultRow {
 extension ResultRow.Field {
     fileprivate var exactText: String { value.stringValue?.text ?? value.encoded().text }
     fileprivate var displayText: String { text ?? exactText }
+
+    /// Creates a field of a command that etcdutl does not have.
+    init(_ name: String, _ value: JSONValue, text: String? = nil) {
+        self.init(title: name.replacing("_", with: " "), name: name, jsonName: name, value: value, text: text)
+    }
+}
+
+extension [ResultRow] {
+    /// Prints aligned columns with titles in the formats for people, and otherwise one row after the other.
+    func write(_ format: String) throws(CommandFailure) {
+        guard format == "simple" || format == "table" else {
+            for row in self { print(try row.lines(format).joined(separator: "\n")) }
+            return
+        }
+        guard let titles = first?.fields.map({ $0.title.uppercased() }) else { return }
+        let lines = [titles] + map { $0.fields.map(\.displayText) }
+        let widths = titles.indices.map { column in lines.reduce(0) { Swift.max($0, $1[column].count) } }
+        for cells in lines {
+            let padded = zip(cells.dropLast(), widths).map { $0 + String(repeating: " ", count: $1 + 2 - $0.count) }
+            print((padded + cells.suffix(1)).joined())
+        }
+    }
 }

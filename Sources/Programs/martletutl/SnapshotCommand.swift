@@ -1,7 +1,6 @@
 internal import ArgumentParser
 internal import Configuration
 internal import Environment
-internal import Node
 internal import OfflineTools
 internal import Platform
 internal import Primitives
@@ -55,23 +54,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
     @Argument(help: "The file with the snapshot.")
     var file: [String] = []
 
-    @Option(help: "The new data directory.")
-    var dataDir: String?
-
-    @Option(help: "The directory for the write-ahead log. (default: in the data directory)")
-    var walDir: String?
-
-    @Option(help: "The name of this member.")
-    var name = "default"
-
-    @Option(help: "All members of the new cluster.")
-    var initialCluster = "default=http://localhost:2380"
-
-    @Option(help: "The token of the new cluster.")
-    var initialClusterToken = "etcd-cluster"
-
-    @Option(help: "The peer URLs of this member.")
-    var initialAdvertisePeerUrls = "http://localhost:2380"
+    @OptionGroup var member: NewMemberOptions
 
     @Flag(help: "Accept a file without a valid hash, such as one copied from a data directory.")
     var skipHashCheck = false
@@ -85,40 +68,22 @@ struct SnapshotRestoreCommand: ParsableCommand {
     @OptionGroup var global: GlobalOptions
 
     func run() throws {
-        let dataDirectory = try CommandFailure.required(["data-dir": dataDir])[0]
+        let dataDirectory = try CommandFailure.required(["data-dir": member.dataDir])[0]
         let path = try CommandFailure.onlyArgument(file, of: "snapshot restore")
         guard markCompacted == (bumpRevision > 0) else {
             throw CommandFailure(
                 message: "--mark-compacted required if --revision-bump > 0",
                 exitCode: CommandFailure.invalidArgumentsCode)
         }
-        var restore = SnapshotRestore(
-            snapshotPath: path.absolutePath, dataDirectory: dataDirectory.absolutePath, members: try members())
-        restore.logDirectory = walDir?.absolutePath
-        restore.name = name
-        restore.clusterToken = initialClusterToken
+        var restore = try member.restore(of: path.absolutePath)
         restore.skipsHashCheck = skipHashCheck
         restore.revisionIncrease = bumpRevision
         let fields: KeyValuePairs = [
-            "path": path, "wal-dir": walDir ?? "\(dataDirectory)/member/wal", "data-dir": dataDirectory,
+            "path": path, "wal-dir": member.walDir ?? "\(dataDirectory)/member/wal", "data-dir": dataDirectory,
             "snap-dir": "\(dataDirectory)/member/snap",
         ]
         ConsoleLog.info("restoring snapshot", fields)
         try restore.run(on: RealDisk())
         ConsoleLog.info("restored snapshot", fields)
-    }
-
-    /// Returns the members of the new cluster after the checks that a starting member performs.
-    private func members() throws -> [InitialMember] {
-        do {
-            let peerURLs = try ServerURL.list(initialAdvertisePeerUrls)
-            let cluster = try InitialCluster(parsing: initialCluster)
-            try cluster.checkContains(name)
-            try cluster.checkAdvertised(peerURLs, by: name)
-            try cluster.checkDuplicates()
-            return cluster.initialMembers
-        } catch {
-            throw CommandFailure(message: "\(error)")
-        }
     }
 }

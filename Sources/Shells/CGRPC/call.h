@@ -27,6 +27,9 @@ typedef struct martlet_call {
     // Server: the status to send. Client: the status received.
     grpc_status_code status;
     grpc_slice status_details;
+    // Server: a field of the trailing metadata, if the count is 1.
+    grpc_metadata trailer;
+    size_t trailer_count;
 } martlet_call;
 
 // The operations of a batch, as bits.
@@ -75,6 +78,7 @@ static inline void martlet_call_reset(martlet_call *call) {
     call->status_details = grpc_empty_slice();
     call->status = GRPC_STATUS_OK;
     call->cancelled = 0;
+    call->trailer_count = 0;
 }
 
 static inline void martlet_call_destroy(martlet_call *call) {
@@ -95,6 +99,13 @@ static inline void martlet_call_append(martlet_call *call, grpc_slice slice) {
     grpc_slice_buffer_add(&call->outgoing.data.raw.slice_buffer, slice);
 }
 
+// Adds the time after which the client may retry to the status (gRFC A6). The slice contains so few digits itself.
+static inline void martlet_call_set_retry_delay(martlet_call *call, const char *milliseconds) {
+    call->trailer.key = grpc_slice_from_static_string("grpc-retry-pushback-ms");
+    call->trailer.value = grpc_slice_from_copied_string(milliseconds);
+    call->trailer_count = 1;
+}
+
 // Writes the operations whose bits are set to `batch`, and returns their number: at most MARTLET_MAX_OPERATIONS.
 static inline size_t martlet_call_operations(martlet_call *call, uint32_t operations, grpc_op *batch) {
     size_t count = 0;
@@ -112,6 +123,8 @@ static inline size_t martlet_call_operations(martlet_call *call, uint32_t operat
     if (operations & MARTLET_SEND_STATUS) {
         batch[count].op = GRPC_OP_SEND_STATUS_FROM_SERVER;
         batch[count].data.send_status_from_server.status = call->status;
+        batch[count].data.send_status_from_server.trailing_metadata = &call->trailer;
+        batch[count].data.send_status_from_server.trailing_metadata_count = call->trailer_count;
         batch[count++].data.send_status_from_server.status_details = &call->status_details;
     }
     if (operations & MARTLET_RECEIVE_INITIAL_METADATA) {

@@ -217,8 +217,8 @@ void write(grpc_endpoint *self, grpc_slice_buffer *buffer, CoreClosure *completi
 
 void destroy(grpc_endpoint *self) {
     martlet_endpoint *endpoint = limited(self);
-    endpoint->inner->functions->destroy(endpoint->inner);
     endpoint->limiter->close(endpoint->connection);
+    endpoint->inner->functions->destroy(endpoint->inner);
     grpc_slice_buffer_destroy(&endpoint->held);
     grpc_slice_buffer_destroy(&endpoint->output.chunk);
     delete endpoint;
@@ -264,7 +264,8 @@ grpc_endpoint *limit(
     endpoint->functions = &limited_functions;
     endpoint->inner = inner;
     endpoint->limiter = limiter;
-    endpoint->connection = limiter->open(limiter->context, client_certificates(arguments).c_str());
+    endpoint->connection = limiter->open(
+        limiter->context, inner->functions->get_descriptor(inner), client_certificates(arguments).c_str());
     grpc_slice_buffer_init(&endpoint->held);
     grpc_slice_buffer_init(&endpoint->output.chunk);
     return endpoint;

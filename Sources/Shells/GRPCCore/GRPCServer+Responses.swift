@@ -20,7 +20,9 @@ extension GRPCServer {
 
     package func respond(to call: CallID, prefix: RawSpan, body: LargeBody) {
         let bytes = body.bytes
-        guard let slot = admitResponse(to: call, byteCount: bytes.count, memoryByteCount: bytes.memoryByteCount) else { return }
+        guard let slot = admitResponse(to: call, byteCount: bytes.count, memoryByteCount: bytes.memoryByteCount) else {
+            return
+        }
         if bytes.lentByteCount > 0 { watchLoan(of: call, byteCount: bytes.count) }
         unsafe append(Slices.copy(prefix), slot: slot)
         unsafe Slices.lend(body) { unsafe append($0, slot: slot) }
@@ -38,6 +40,9 @@ extension GRPCServer {
 
     /// Ends any call with an error. The client receives the text unchanged.
     package func fail(_ call: CallID, _ error: EtcdError) {
+        if error == .overloaded, let slot = openSlot(call) {
+            unsafe martlet_call_set_retry_delay(slots[slot].storage, String(EtcdError.retryDelaySeconds * 1000))
+        }
         unsafe fail(call, status: error.code.rawValue, text: error.message.utf8.span.bytes)
     }
 

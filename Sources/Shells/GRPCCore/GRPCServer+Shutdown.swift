@@ -19,7 +19,9 @@ extension GRPCServer {
     /// handler.
     package func cancelAllCalls() {
         assertAlways(isDraining, "calls are cancelled only while draining")
-        if !isClosed { unsafe grpc_server_cancel_all_calls(server) }
+        if isClosed { return }
+        unsafe grpc_server_cancel_all_calls(server)
+        inputLimiter.output.abortWrites()
     }
 
     /// Drains until all calls have completed, or cancels the rest after the timeout; then closes.
@@ -48,7 +50,7 @@ extension GRPCServer {
         assertAlways(!isPolling, "a server is not closed from its callbacks")
         beginDrain()
         startGatheredBatches()
-        unsafe grpc_server_cancel_all_calls(server)
+        cancelAllCalls()
         finishClosing()
     }
 

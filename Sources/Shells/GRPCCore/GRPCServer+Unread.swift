@@ -40,14 +40,17 @@ extension GRPCServer {
 
     /// Limits the time for which a response uses lent memory, which its owner cannot reuse.
     func watchLoan(of call: CallID, byteCount: Int) {
-        loanDeadlines.insert(CallDeadline(time: endOfTransfer(byteCount: byteCount) + settings.loanTimeoutNanoseconds, call: call))
+        loanDeadlines.insert(
+            CallDeadline(time: endOfTransfer(byteCount: byteCount) + settings.loanTimeoutNanoseconds, call: call))
     }
 
     /// Ends the calls that have used lent memory for too long. The loop does not wake up for this, because most have ended.
     func endOverdueLoans() {
         while let first = loanDeadlines.min, first.time <= now {
             loanDeadlines.removeMin()
-            guard case let slot = Int(first.call.index), slots[slot].generation == first.call.generation else { continue }
+            guard case let slot = Int(first.call.index), slots[slot].generation == first.call.generation else {
+                continue
+            }
             unsafe _ = grpc_call_cancel(slots[slot].storage.pointee.call, nil)
         }
     }

@@ -104,7 +104,8 @@ final class InputLimiter: @unchecked Sendable {
             old == new || total.add(new - old, ordering: .relaxed).newValue <= limit || new <= max(old, limit / 8)
         }
         let streamLimit = mayBeBlocked ? limits.maxTotalUnstartedStreamCount : limits.maxTotalUnblockedStreamCount
-        let streamsFit = update(unstartedStreamCount, old.unstartedStreamCount, new.unstartedStreamCount, limit: streamLimit)
+        let streamsFit = update(
+            unstartedStreamCount, old.unstartedStreamCount, new.unstartedStreamCount, limit: streamLimit)
         let headersFit = update(
             headerByteCount, old.headerByteCount, new.headerByteCount, limit: limits.maxTotalHeaderBlockByteCount)
         return streamsFit && headersFit

@@ -6,19 +6,23 @@ internal import Primitives
 /// The core has at most one read of a connection outstanding, so that calls never overlap.
 final class LimitedConnection {
     private let limiter: InputLimiter
+    private let descriptor: Int32
     private var meter: FrameMeter
     /// Whether the client's certificates were rejected. The connection closes at the first input.
     private let isRejected: Bool
     /// Whether the connection has too many unfinished requests. No further input is admitted.
     private var isExcessive = false
 
-    private init(limiter: InputLimiter, certificates: Bytes) {
+    private init(limiter: InputLimiter, descriptor: Int32, certificates: Bytes) {
+        self.descriptor = descriptor
+        limiter.output.opened(descriptor)
         self.limiter = limiter
         isRejected = limiter.rejectsClient(with: certificates)
         meter = FrameMeter(limits: limiter.limits)
     }
 
     deinit {
+        limiter.output.closed(descriptor)
         limiter.updateBacklog(from: meter.backlog, to: FrameMeter.Backlog(), mayBeBlocked: false)
     }
 
@@ -26,11 +30,11 @@ final class LimitedConnection {
     static func functions(of limiter: InputLimiter) -> martlet_input_limiter {
         unsafe martlet_input_limiter(
             context: Unmanaged.passUnretained(limiter).toOpaque(),
-            open: { context, certificates in
+            open: { context, descriptor, certificates in
                 guard let context = unsafe context else { unreachable("the table has no limiter") }
                 let limiter = unsafe Unmanaged<InputLimiter>.fromOpaque(context).takeUnretainedValue()
                 let text = unsafe certificates.map { unsafe Bytes(text: String(cString: $0)) } ?? []
-                let connection = LimitedConnection(limiter: limiter, certificates: text)
+                let connection = LimitedConnection(limiter: limiter, descriptor: descriptor, certificates: text)
                 return unsafe Unmanaged.passRetained(connection).toOpaque()
             },
             admit: { connection, start, count, writeCount in

@@ -1,5 +1,6 @@
 internal import CGRPCShim
 internal import DequeModule
+internal import Glibc
 internal import Synchronization
 
 /// Connections with a long write, which take turns in sending a chunk.
@@ -9,6 +10,8 @@ internal import Synchronization
 final class OutputQueue: Sendable {
     /// Addresses of the `martlet_endpoint`s; nil after `close`.
     private let endpoints = Mutex<Deque<UInt>?>([])
+    /// The sockets of all connections.
+    private let descriptors = Mutex<Set<Int32>>([])
     private let waker: GRPCWaker
 
     init(waker: GRPCWaker) {
@@ -29,6 +32,14 @@ final class OutputQueue: Sendable {
 
     func resumeNext() {
         if let endpoint = endpoints.withLock({ $0?.popFirst() }) { resume(endpoint) }
+    }
+
+    func opened(_ descriptor: Int32) { descriptors.withLock { _ = $0.insert(descriptor) } }
+    func closed(_ descriptor: Int32) { descriptors.withLock { _ = $0.remove(descriptor) } }
+
+    /// Makes all writes fail. The core closes a connection only after its write, which never ends if the client does not read.
+    func abortWrites() {
+        descriptors.withLock { for descriptor in $0 { shutdown(descriptor, Int32(SHUT_WR)) } }
     }
 
     /// Resumes all connections. Writes with further chunks fail.

@@ -43,6 +43,7 @@ final class ReplicaLoop {
     private let rangeThreads: [Worker<ReadJob>]
     private var nextRangeThread = 0
     private let passwordThread: Worker<PasswordJob>
+    private let backupThread: BackupThread?
     private let installThread: Worker<InstallJob>
     /// The reason for an unexpected stop; nil if there is none.
     private var failure: String?
@@ -61,11 +62,12 @@ final class ReplicaLoop {
     private var maxSleepNanoseconds: UInt64 = 60_000_000_000
     /// The same during a shutdown. The end of connections does not wake the loop.
     private static let maxShutdownSleepNanoseconds: UInt64 = 10_000_000
-    /// Time in nanoseconds for calls in progress to finish after a shutdown request.
+    /// Time in nanoseconds for calls in progress to finish after a shutdown request, and again for the last writes.
     private static let drainTimeout: UInt64 = 5_000_000_000
 
     init(
-        node: Node, peers: PeerTransport, writer: WALWriter, disk: any Disk, servers: [GRPCServer], frontEnds: any FrontEnds, http: HTTPServer,
+        node: Node, peers: PeerTransport, writer: WALWriter, disk: any Disk, servers: [GRPCServer],
+        frontEnds: any FrontEnds, http: HTTPServer,
         acceptor: Acceptor, clientListeners: [ClientListener], mailbox: LoopMailbox, configuration: ServerConfiguration,
         certificates: EndpointCertificates, services serviceSettings: EtcdServicesSettings, clock: RealClock,
         whenReady: @escaping () -> Void
@@ -84,13 +86,16 @@ final class ReplicaLoop {
         clusterLog = ClusterLog(logger: logger)
         eventLog = EventLog(logger: logger)
         gateway = GatewayTransport(
-            gateway: configuration.gateway, base: frontEnds.transport, counter: servers[0], post: { mailbox.put(.gateway($0)) })
+            gateway: configuration.gateway, base: frontEnds.transport, counter: servers[0],
+            post: { mailbox.put(.gateway($0)) })
         let services = EtcdServices(
             node: node, transport: gateway, certificates: frontEnds.transport, settings: serviceSettings)
         let metrics = ServerMetrics(
-            node: node, servers: servers, frontEnds: frontEnds, services: services, peerCounts: peers.counts, certificates: certificates,
+            node: node, servers: servers, frontEnds: frontEnds, services: services, peerCounts: peers.counts,
+            certificates: certificates,
             clock: clock,
             features: configuration.features, isExtensive: configuration.grpc.measuresHandling)
+        metrics.prefixDepth = configuration.prefixMetricsDepth
         node.measurements.slowApplyNanoseconds = configuration.applyWarningNanoseconds
         let monitoring = MonitoringAPI(member: node, variables: { ProcessVariables.all }) { metrics.scrape($0) }
         replica = Replica(node: node, services: services, monitoring: monitoring)
@@ -111,6 +116,7 @@ final class ReplicaLoop {
                 mailbox.put(.completed(job.run(hasher: BcryptHasher(), entropy: &entropy)))
             }
         }
+        backupThread = node.settings.backups.map { BackupThread($0, disk: disk, mailbox: mailbox) }
         installThread = Worker(name: "install") { { job, _ in mailbox.put(.completed(job.run(disk: disk))) } }
     }
 
@@ -131,6 +137,7 @@ final class ReplicaLoop {
         readThread.stop()
         for thread in rangeThreads { thread.stop() }
         passwordThread.stop()
+        backupThread?.stop()
         installThread.stop()
         if let failure {
             logger.critical("the member had to stop", metadata: ["error": "\(failure)"])
@@ -170,18 +177,23 @@ final class ReplicaLoop {
         replica.services.endStreams()
         frontEnds.beginDrain()
         http.beginDrain()
-        let end = clock.monotonicNanoseconds() + Self.drainTimeout
-        while !frontEnds.isDrained || !http.isDrained, failure == nil, clock.monotonicNanoseconds() < end { turn() }
+        defer { frontEnds.stop(replica) }
+        turn { frontEnds.isDrained && http.isDrained }
         // A stopped node cannot process calls or commit.
-        if node.isStopped { return frontEnds.stop(replica) }
+        if node.isStopped { return }
         let freezeCount = node.backend.freeze()
         node.indexCheckpoints.begin()
-        while !node.backend.isCommitted(freezeCount: freezeCount) || node.indexCheckpoints.isWaiting, failure == nil,
-            clock.monotonicNanoseconds() < end
-        {
-            turn()
+        node.backups?.finish()
+        turn {
+            node.backend.isCommitted(freezeCount: freezeCount) && !node.indexCheckpoints.isWaiting
+                && node.backups?.isFinished != false
         }
-        frontEnds.stop(replica)
+    }
+
+    /// Runs iterations until a step of the shutdown is done or has timed out.
+    private func turn(until isDone: () -> Bool) {
+        let end = clock.monotonicNanoseconds() + Self.drainTimeout
+        while !isDone(), failure == nil, clock.monotonicNanoseconds() < end { turn() }
     }
 
     /// Starts accepting clients' connections.
@@ -239,6 +251,7 @@ extension ReplicaLoop: ReplicaEnvironment {
         nextRangeThread = (nextRangeThread + 1) % rangeThreads.count
     }
 
+    func run(_ job: BackupJob) { backupThread?.submit(job) }
     func run(_ job: PasswordJob) { passwordThread.submit(job) }
     func run(_ job: InstallJob) { installThread.submit(job) }
     func completion(_ result: JobResult) -> @Sendable () -> Void { { [mailbox] in mailbox.put(.completed(result)) } }

@@ -8,7 +8,9 @@ internal import Platform
 extension Server {
     /// Reads the certificates for clients. Returns nil if no URL requires them.
     func openClientCertificates() throws -> CertificateStore? {
-        let urls = configuration.clientListenURLs + configuration.httpListenURLs + configuration.metricsListenURLs
+        let urls =
+            configuration.clientListenURLs + configuration.httpListenURLs + configuration.metricsListenURLs
+            + configuration.consoleListenURLs
         return urls.contains(where: \.isSecure) ? try open(configuration.clientCertificates, for: "client") : nil
     }
 

@@ -1,8 +1,10 @@
 internal import BoltStore
 internal import ClientAPI
+internal import Console
 internal import Environment
 internal import GRPCCore
 internal import HTTP
+internal import HTTPMessages
 internal import Logging
 internal import MVCC
 internal import MonitoringAPI
@@ -41,7 +43,9 @@ extension Server {
         var servers: [GRPCServer] = []
         defer { for server in servers { server.close() } }
         repeat {
-            servers.append(try GRPCServer(methods: EtcdMethod.registrations, settings: configuration.frontEnd, certificates: certificates))
+            servers.append(
+                try GRPCServer(
+                    methods: EtcdMethod.registrations, settings: configuration.frontEnd, certificates: certificates))
         } while servers.count < configuration.frontEndCount
         let frontEnds: any FrontEnds = servers.count == 1 ? SingleFrontEnd(servers[0]) : ParallelFrontEnds(servers)
         let mailbox = LoopMailbox(wake: frontEnds.wake)
@@ -72,7 +76,8 @@ extension Server {
         peers.start(identity: opened.node.peerIdentity)
         let endpoints = [("client", certificates), ("peer", peerCertificates)]
         let loop = ReplicaLoop(
-            node: opened.node, peers: peers, writer: opened.writer, disk: disk, servers: servers, frontEnds: frontEnds, http: http,
+            node: opened.node, peers: peers, writer: opened.writer, disk: disk, servers: servers, frontEnds: frontEnds,
+            http: http,
             acceptor: acceptor, clientListeners: clientListeners, mailbox: mailbox, configuration: configuration,
             certificates: EndpointCertificates(
                 stores: endpoints.compactMap { endpoint, store in store.map { (endpoint, $0) } }),
@@ -98,6 +103,11 @@ extension Server {
         let slowNanoseconds = configuration.requestWarningNanoseconds
         var services = configuration.services
         services.reportedRequestNanoseconds = log.logLevel <= .debug ? 0 : slowNanoseconds
+        services.reportOverload = { client, count in
+            log.warning(
+                "rejected a request because of overload",
+                metadata: ["client": "\(client)", "total": .stringConvertible(count)])
+        }
         services.reportRequest = { request in
             let start = clock.unixNanoseconds() - Int64(clamping: request.nanoseconds)
             log.log(
@@ -128,7 +138,9 @@ extension Server {
         access.reportRejection = { host in
             log.warning("rejecting HTTP request to prevent DNS rebinding attacks", metadata: ["host": "\(host)"])
         }
-        let everything = http.sink(clientPort(access, mailbox))
+        let monitoring = HTTPPort(MonitoringRoutes.all, access: access) { mailbox.put(.monitoring($0)) }
+        let api = GatewayPort(gateway: configuration.gateway, mailbox: mailbox).port(access: access, others: monitoring)
+        let everything = http.sink(configuration.servesGateway ? api : monitoring)
         // As in etcd, host names and origins are not checked on the metrics port.
         let probes = http.sink(HTTPPort(MonitoringRoutes.probes) { mailbox.put(.monitoring($0)) })
         let hasOwnHTTP = !configuration.httpListenURLs.isEmpty
@@ -143,15 +155,21 @@ extension Server {
             }
         _ = try listen(
             acceptor, configuration.metricsListenURLs, AcceptedProtocols(servesGRPC: false, sink: probes))
+        let console = AcceptedProtocols(servesGRPC: false, sink: http.sink(consolePort(access, api: api)))
+        for url in try listen(acceptor, configuration.consoleListenURLs, console) {
+            log.info("serving the web console", metadata: ["url": "\(url.text)/console/"])
+        }
         return listeners
     }
 
-    /// Returns the handling of HTTP requests on the client port: those of the JSON gateway, if it is enabled, and those of
-    /// monitoring systems.
-    private func clientPort(_ access: HTTPAccess, _ mailbox: LoopMailbox) -> HTTPPort {
-        let monitoring = HTTPPort(MonitoringRoutes.all, access: access) { mailbox.put(.monitoring($0)) }
-        guard configuration.servesGateway else { return monitoring }
-        return GatewayPort(gateway: configuration.gateway, mailbox: mailbox).port(access: access, others: monitoring)
+    /// Returns the handling of requests on the console's port, which passes some of them to the client port's.
+    private func consolePort(_ access: HTTPAccess, api: HTTPPort) -> HTTPPort {
+        var access = access
+        // The console itself rejects all origins but its own.
+        access.origins = nil
+        return HTTPPort(access: access) { request, connection in
+            Console.response(to: request).map { .respond($0) } ?? api.action(request, connection)
+        }
     }
 
     /// Opens a listener for each address. URLs with and without TLS can have the same address.

@@ -3,6 +3,7 @@
 
 #include "authpb.pb-c.h"
 #include "leasepb.pb-c.h"
+#include "martlet.pb-c.h"
 #include "membershippb.pb-c.h"
 #include "mvccpb.pb-c.h"
 #include "raft_internal.pb-c.h"
@@ -21,6 +22,10 @@ static inline const ProtobufCMessageDescriptor *martlet_schema_authpb_User(void)
 static inline const ProtobufCMessageDescriptor *martlet_schema_authpb_Permission(void) { return &authpb__permission__descriptor; }
 static inline const ProtobufCMessageDescriptor *martlet_schema_authpb_Role(void) { return &authpb__role__descriptor; }
 static inline const ProtobufCMessageDescriptor *martlet_schema_leasepb_Lease(void) { return &leasepb__lease__descriptor; }
+static inline const ProtobufCMessageDescriptor *martlet_schema_martletpb_PrefixesRequest(void) { return &martletpb__prefixes_request__descriptor; }
+static inline const ProtobufCMessageDescriptor *martlet_schema_martletpb_PrefixUsage(void) { return &martletpb__prefix_usage__descriptor; }
+static inline const ProtobufCMessageDescriptor *martlet_schema_martletpb_PrefixesResponse(void) { return &martletpb__prefixes_response__descriptor; }
+static inline const ProtobufCMessageDescriptor *martlet_schema_martletpb_ArchivedEntry(void) { return &martletpb__archived_entry__descriptor; }
 static inline const ProtobufCMessageDescriptor *martlet_schema_membershippb_RaftAttributes(void) { return &membershippb__raft_attributes__descriptor; }
 static inline const ProtobufCMessageDescriptor *martlet_schema_membershippb_Attributes(void) { return &membershippb__attributes__descriptor; }
 static inline const ProtobufCMessageDescriptor *martlet_schema_membershippb_Member(void) { return &membershippb__member__descriptor; }

@@ -1,5 +1,6 @@
 internal import Auth
 internal import EtcdMessages
+internal import MVCC
 internal import Primitives
 
 /// What a request concerns, for the audit log: keys, leases, users, roles or members.
@@ -16,7 +17,7 @@ struct AuditSubject {
     init(_ method: EtcdMethod, _ message: RawSpan, _ decoder: MessageDecoder) {
         self.decoder = decoder
         switch method {
-        case .range, .put, .deleteRange, .txn, .compact, .rangeStream, .watch: addKeys(method, message)
+        case .range, .put, .deleteRange, .txn, .compact, .rangeStream, .watch, .prefixes: addKeys(method, message)
         case .leaseGrant, .leaseRevoke, .leaseTimeToLive, .leaseKeepAlive: addLease(method, message)
         case .memberAdd, .memberRemove, .memberUpdate, .memberPromote: addMember(method, message)
         case .authenticate, .userAdd, .userGet, .userDelete, .userChangePassword, .userGrantRole, .userRevokeRole:
@@ -42,6 +43,7 @@ struct AuditSubject {
         case .deleteRange: request = .operation(.deleteRange(decode(DeleteRangeRequest.self, message)))
         case .txn: request = .operation(.txn(decode(TxnRequest.self, message)))
         case .rangeStream: request = .rangeStream(decode(RangeRequest.self, message))
+        case .prefixes: request = .operation(.range(decode(PrefixesRequest.self, message).range))
         case .compact:
             members.append(JSONMember("compact_revision", .number(decode(CompactionRequest.self, message).revision)))
             return

@@ -3,7 +3,9 @@ internal import Primitives
 /// The client and the metadata of a call, as far as the services use them. Consecutive calls of a client share this object.
 final class CallOrigin {
     /// The keys of all metadata that the services read.
-    private static let keys: [StaticString] = ["client-api-version", "hasleader", "token", "authorization", "grpcgateway-accept"]
+    private static let keys: [StaticString] = [
+        "client-api-version", "hasleader", "token", "authorization", "grpcgateway-accept",
+    ]
 
     let peer: String?
     let commonName: Bytes?

@@ -60,8 +60,10 @@ package final class FrontEnd: CallHandler {
         for command in commands {
             let call = command.call
             switch command.action {
-            case .respond(let prefix, let body): unsafe transport.respond(to: call, prefix: prefix.span.bytes, body: body)
-            case .respondLarge(let prefix, let body): unsafe transport.respond(to: call, prefix: prefix.span.bytes, body: body)
+            case .respond(let prefix, let body):
+                unsafe transport.respond(to: call, prefix: prefix.span.bytes, body: body)
+            case .respondLarge(let prefix, let body):
+                unsafe transport.respond(to: call, prefix: prefix.span.bytes, body: body)
             case .send(let prefix, let body): unsafe transport.send(call, prefix: prefix.span.bytes, body: body)
             case .fail(let error): transport.fail(call, error)
             case .finish: transport.finish(call)
@@ -81,8 +83,12 @@ package final class FrontEnd: CallHandler {
         events.append((call, .serverStreamCall(method, origin(of: call), store(message))))
     }
 
-    package func streamOpened(_ call: CallID, method: MethodIndex) { events.append((call, .streamOpened(method, origin(of: call)))) }
-    package func streamMessage(_ call: CallID, message: RawSpan) { events.append((call, .streamMessage(store(message)))) }
+    package func streamOpened(_ call: CallID, method: MethodIndex) {
+        events.append((call, .streamOpened(method, origin(of: call))))
+    }
+    package func streamMessage(_ call: CallID, message: RawSpan) {
+        events.append((call, .streamMessage(store(message))))
+    }
     package func streamHalfClosed(_ call: CallID) { events.append((call, .streamHalfClosed)) }
     package func sendCompleted(_ call: CallID) { events.append((call, .sendCompleted)) }
     package func callEnded(_ call: CallID) { events.append((call, .callEnded)) }

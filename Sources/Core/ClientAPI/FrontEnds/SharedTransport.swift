@@ -38,7 +38,8 @@ package final class SharedTransport: CallTransport, ClientCertificates {
     package func deliverEvents(of frontEnd: FrontEnd, to handler: some CallHandler) {
         arrivalNanoseconds = frontEnd.transport.arrivalNanoseconds
         for (local, event) in frontEnd.events {
-            let call = CallID(index: local.index * UInt32(commands.count) + UInt32(frontEnd.number), generation: local.generation)
+            let call = CallID(
+                index: local.index * UInt32(commands.count) + UInt32(frontEnd.number), generation: local.generation)
             deliver(event, of: call, frontEnd.messages, handler)
         }
         frontEnd.removeEvents()
@@ -115,7 +116,8 @@ package final class SharedTransport: CallTransport, ClientCertificates {
 
     private func add(_ action: FrontEnd.Command.Action, _ call: CallID) {
         let (index, number) = call.index.quotientAndRemainder(dividingBy: UInt32(commands.count))
-        commands[Int(number)].append(FrontEnd.Command(call: CallID(index: index, generation: call.generation), action: action))
+        commands[Int(number)].append(
+            FrontEnd.Command(call: CallID(index: index, generation: call.generation), action: action))
     }
 
     private func end(_ call: CallID, with action: FrontEnd.Command.Action) {
@@ -157,7 +159,9 @@ package final class SharedTransport: CallTransport, ClientCertificates {
     }
 
     package var openCalls: [CallID] {
-        slots.indices.filter { slots[$0].origin != nil }.map { CallID(index: UInt32($0), generation: slots[$0].generation) }
+        slots.indices.filter { slots[$0].origin != nil }.map {
+            CallID(index: UInt32($0), generation: slots[$0].generation)
+        }
     }
 
     package func method(of call: CallID) -> MethodIndex? { slot(call).flatMap { slots[$0].method } }

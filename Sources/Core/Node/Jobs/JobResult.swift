@@ -22,6 +22,7 @@ package enum JobResult: Sendable {
     indirect case historyRead(HistoryJob, Result<HistoryJob.Outcome, MVCCError>)
     /// Records were searched for a compaction.
     indirect case compactionRead(CompactionScan, Result<CompactionBatch, MVCCError>)
+    indirect case prefixesRead(RequestToken, EncodedResponse)
     /// A hash was computed, in this time in nanoseconds.
     indirect case hashed(HashJob, Result<EncodedResponse, EtcdError>, nanoseconds: UInt64)
     /// A chunk of a client's snapshot was read.
@@ -32,6 +33,7 @@ package enum JobResult: Sendable {
     indirect case snapshotPrepared(PreparedSnapshot)
     /// The key index was saved, or not because of this error.
     indirect case indexSaved(DiskError?)
+    indirect case backedUp(BackupJob, BackupJob.Outcome)
     /// Resources were released.
     case disposed
     /// The job failed. The member stops, because the job cannot be retried safely (ordering rule 5).

@@ -1,5 +1,5 @@
 internal import Checksums
-internal import EtcdMessages
+package import EtcdMessages
 package import MVCC
 package import Primitives
 internal import Store
@@ -12,6 +12,7 @@ package enum ReadJob: Sendable {
     case rangeChunk(RangeJob)
     case history(HistoryJob)
     case compaction(CompactionScan)
+    case prefixes(RequestToken, KeyStatistics, PrefixesRequest)
     case hash(HashJob)
     case snapshot(SnapshotRead)
 
@@ -19,7 +20,7 @@ package enum ReadJob: Sendable {
     package var isShort: Bool {
         switch self {
         case .range, .rangeChunk, .history, .compaction: true
-        case .hash, .snapshot: false
+        case .prefixes, .hash, .snapshot: false
         }
     }
 
@@ -32,6 +33,9 @@ package enum ReadJob: Sendable {
         case .rangeChunk(let job): return .rangeChunkRead(job, job.run())
         case .history(let job): return .historyRead(job, Result(catching: job.run))
         case .compaction(let scan): return .compactionRead(scan, Result(catching: scan.run))
+        case .prefixes(let token, let statistics, let request):
+            return .prefixesRead(
+                token, EncodedResponse(revision: statistics.revision, body: statistics.prefixes(request).encoded()))
         case .hash(let job):
             let start = stopwatch()
             let result = job.run()

@@ -17,6 +17,7 @@ internal import Raft
 /// ```
 final class Replication: Component {
     private let state: NodeState
+    var backups: BackupScheduler?
     private let clock: RaftClock
     private let proposals: Proposals
     private let reads: Reads
@@ -134,6 +135,7 @@ final class Replication: Component {
         let outcome = try state.applier.apply(entry)
         measure(outcome, of: entry, since: start)
         if state.mvcc.currentRevision > revision { watches.publishChanges() }
+        backups?.applied(entry, hasChanges: state.mvcc.currentRevision > revision)
         state.raft.applied(through: LogIndex(entry.index))
         if let configuration = outcome.confState {
             state.raft.adopt(configuration)

@@ -76,7 +76,8 @@ struct NodeOpening {
         } catch {
             throw .disk(error)
         }
-        let applier = try StoreOpening(disk: disk, settings: settings).openApplier(store, usesIndexFile: hasIndexFile, report)
+        let applier = try StoreOpening(disk: disk, settings: settings).openApplier(
+            store, usesIndexFile: hasIndexFile, report)
         var log = try openLog()
         try check(log)
         var notes = notes + addressSpaceNotes + truncationNotes(log)

@@ -21,17 +21,23 @@ struct StoreOpening {
     /// Reads the whole store once and builds its in-memory state.
     ///
     /// - Parameter report: Called regularly with the progress.
-    func openApplier(_ store: Store, usesIndexFile: Bool = false, _ report: (RestoreProgress) -> Void) throws(NodeError) -> Applier {
+    func openApplier(_ store: Store, usesIndexFile: Bool = false, _ report: (RestoreProgress) -> Void) throws(NodeError)
+        -> Applier
+    {
         try checkSchema(of: store)
         let mvcc: MVCCStore
         do throws(MVCCError) {
-            mvcc = try MVCCStore(store: store, savedIndex: usesIndexFile ? IndexFile.read(disk: disk, storePath: settings.storePath) : nil, report: report)
+            mvcc = try MVCCStore(
+                store: store,
+                savedIndex: usesIndexFile ? IndexFile.read(disk: disk, storePath: settings.storePath) : nil,
+                report: report)
         } catch {
             throw .mvcc(error)
         }
         if usesIndexFile, mvcc.indexOrigin == .rebuilt { try? disk.remove(IndexFile.path(of: settings.storePath)) }
         var applySettings = ApplySettings()
         applySettings.quota = Quota(setting: settings.quotaByteCount)
+        applySettings.quota.countsUsedSpace = settings.space.countsUsedSpace
         applySettings.maxLearnerCount = settings.maxLearnerCount
         applySettings.minLeaseTTLSeconds = settings.minLeaseTTLSeconds
         applySettings.tokenLifetimeNanoseconds = settings.tokenLifetimeNanoseconds

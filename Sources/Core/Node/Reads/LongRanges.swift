@@ -131,7 +131,9 @@ package final class LongRanges: Component {
         unsent[job.token] = Unsent(records: hasLoans ? job.range.records : nil, byteCount: body.memoryByteCount)
         sendingByteCount += body.memoryByteCount
         deadlines.append((state.now + Self.overdueNanoseconds, job.token))
-        state.emit(.respondLarge(job.token, LargeResponse(revision: cursor.headerRevision, body: body, keyCount: cursor.keyCount)))
+        state.emit(
+            .respondLarge(
+                job.token, LargeResponse(revision: cursor.headerRevision, body: body, keyCount: cursor.keyCount)))
         end(job, keepsView: hasLoans)
     }
 

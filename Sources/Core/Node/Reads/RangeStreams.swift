@@ -158,7 +158,10 @@ package final class RangeStreams: Component {
         stream.isChunkReady = isDone || stream.remainingRecordCount <= 0
         if stream.isChunkReady { return state.emit(.streamReady(token)) }
         let range = state.mvcc.pin(stream.cursor.take())
-        state.emit(.read(.rangeChunk(RangeJob(token: token, range: range, slice: budget, maxRecordCount: stream.maxRecordCount))))
+        state.emit(
+            .read(
+                .rangeChunk(RangeJob(token: token, range: range, slice: budget, maxRecordCount: stream.maxRecordCount)))
+        )
     }
 
     /// Continues a stream after a job. The view is released, because the client may take any time to read the chunk.

@@ -84,10 +84,13 @@ final class Compactions: Component {
     private func compact() {
         let (mvcc, sliceCount) = (state.mvcc, state.settings.compactionSliceCount)
         guard mvcc.hasCompactedRecords, remainingBatchCount > sliceCount else {
-            return advance { () throws(MVCCError) in try mvcc.compactionStep(budget: min(remainingBatchCount, sliceCount)) }
+            return advance { () throws(MVCCError) in
+                try mvcc.compactionStep(budget: min(remainingBatchCount, sliceCount))
+            }
         }
         scannedStore = ObjectIdentifier(state.store)
-        let scan = mvcc.beginCompactionScan(recordCount: min(remainingBatchCount, Self.jobRecordCount), byteCount: Self.jobByteCount)
+        let scan = mvcc.beginCompactionScan(
+            recordCount: min(remainingBatchCount, Self.jobRecordCount), byteCount: Self.jobByteCount)
         state.emit(.read(.compaction(scan)))
     }
 

@@ -49,7 +49,7 @@ package final class Defragmentation: Component {
         }
     }
 
-    private func begin() {
+    func begin() {
         guard !isRunning else { return }
         // Commit pending deletions too, so that their pages become free.
         backend.freeze()

@@ -26,13 +26,16 @@ package final class IndexCheckpoints: Component {
         lastTime = state.now
     }
 
-    private var revisions: Revisions { Revisions(current: state.mvcc.currentRevision, compacted: state.mvcc.compactedRevision) }
+    private var revisions: Revisions {
+        Revisions(current: state.mvcc.currentRevision, compacted: state.mvcc.compactedRevision)
+    }
 
     /// True if the store is large, or was: the names of deleted keys should not stay in an old file.
     private var isWorthwhile: Bool {
         let mvcc = state.mvcc
         return saved != nil || mvcc.indexOrigin != .rebuilt
-            || Int64(mvcc.keyCount) + mvcc.currentRevision - mvcc.compactedRevision >= state.settings.indexFileRecordCount
+            || Int64(mvcc.keyCount) + mvcc.currentRevision - mvcc.compactedRevision
+                >= state.settings.indexFileRecordCount
     }
 
     /// True until the job of the last `begin` has been emitted.
@@ -47,7 +50,9 @@ package final class IndexCheckpoints: Component {
     }
 
     var nextDeadline: UInt64 {
-        guard isWorthwhile, !isWaiting, jobCount == 0, saved != revisions, !state.mvcc.hasPendingCompaction else { return .max }
+        guard isWorthwhile, !isWaiting, jobCount == 0, saved != revisions, !state.mvcc.hasPendingCompaction else {
+            return .max
+        }
         return lastTime + state.settings.indexFileIntervalNanoseconds
     }
 
@@ -56,7 +61,8 @@ package final class IndexCheckpoints: Component {
     }
 
     func step() {
-        guard let freezeCount = waiting?.freezeCount, backend.isCommitted(freezeCount: freezeCount), var file = waiting.take()?.file
+        guard let freezeCount = waiting?.freezeCount, backend.isCommitted(freezeCount: freezeCount),
+            var file = waiting.take()?.file
         else { return }
         if saved == revisions { file.storeState = state.store.committedState }
         jobCount += 1

@@ -5,6 +5,9 @@ internal import Store
 
 /// Checks the size of the database before a request is proposed (etcd v3.6 `server/etcdserver/api/v3rpc/quota.go`).
 package final class QuotaGuard {
+    /// Maximum cost of a request that may use the reserve: a lease, a lock, or a leader election or compaction of Kubernetes.
+    private static let smallCost = 1280
+
     private let state: NodeState
     private let proposals: Proposals
     /// Requests rejected for lack of space. Their responses wait until the NOSPACE alarm is applied.
@@ -21,11 +24,15 @@ package final class QuotaGuard {
     /// - Parameter cost: The size in bytes, as estimated by `QuotaCost`.
     package func admits(cost: Int, _ token: RequestToken) -> Bool {
         let quota = state.applier.settings.quota
-        guard !quota.admits(cost: cost, databaseByteCount: state.store.sizeByteCount) else { return true }
+        let byteCount = quota.byteCount(of: state.store)
+        let reserve =
+            cost <= Self.smallCost ? 0 : Int(quota.limitByteCount ?? 0) / 100 * state.settings.space.reservePercent
+        guard !quota.admits(cost: cost, databaseByteCount: byteCount + reserve) else { return true }
         var alarm = AlarmMember()
         alarm.memberID = state.memberID.rawValue
         alarm.alarm = .noSpace
-        guard !state.applier.alarms.alarms.contains(alarm) else {
+        // An alarm would also block the requests for which the reserve is kept.
+        guard reserve == 0, !state.applier.alarms.alarms.contains(alarm) else {
             state.reject(token, .noSpace)
             return false
         }

@@ -26,6 +26,7 @@ struct Flag: Sendable {
         case tracing = "Distributed tracing"
         case features = "Features and tuning"
         case unsafe = "Unsafe"
+        case additions = "Only in Martlet"
         case general = "General"
         case deprecated = "Deprecated"
     }

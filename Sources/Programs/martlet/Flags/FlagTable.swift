@@ -5,7 +5,7 @@ enum FlagTable {
     static let byGroup: [(group: Flag.Group, flags: [Flag])] = [
         (.general, general), (.member, member), (.clustering, clustering), (.security, security), (.auth, auth),
         (.monitoring, monitoring), (.logging, logging), (.tracing, tracing), (.features, features), (.unsafe, unsafe),
-        (.deprecated, deprecated),
+        (.additions, additions), (.deprecated, deprecated),
     ]
 
     static let all: [Flag] = byGroup.flatMap(\.flags)
@@ -22,9 +22,6 @@ enum FlagTable {
             "etcd-version", .choice(["auto", "3.6", "3.7"]), "auto",
             "The etcd version that the member presents to clients and peers. By default, the version of the data or of the "
                 + "cluster to join, otherwise 3.6. Only Martlet has this flag."),
-        Flag(
-            "grpc-front-ends", .integer(.uint), "0",
-            "Number of threads that serve gRPC connections, at most 64. 0 is half of the available cores, at most 8. Only Martlet has this flag."),
     ]
 
     static let member: [Flag] = [

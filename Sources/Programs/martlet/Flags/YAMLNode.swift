@@ -53,11 +53,15 @@ enum YAMLNode {
         self = try text.withUTF8 { bytes -> Result<YAMLNode, SyntaxError> in
             let parser = UnsafeMutablePointer<yaml_parser_t>.allocate(capacity: 1)
             defer { unsafe parser.deallocate() }
-            guard unsafe yaml_parser_initialize(parser) != 0 else { return .failure(SyntaxError(reason: "out of memory")) }
+            guard unsafe yaml_parser_initialize(parser) != 0 else {
+                return .failure(SyntaxError(reason: "out of memory"))
+            }
             defer { unsafe yaml_parser_delete(parser) }
             unsafe yaml_parser_set_input_string(parser, bytes.baseAddress, bytes.count)
             var anchors: [String: YAMLNode] = [:]
-            return Result { () throws(SyntaxError) in try unsafe Self.next(parser, &anchors, depth: 0) ?? .scalar("", isPlain: true) }
+            return Result { () throws(SyntaxError) in
+                try unsafe Self.next(parser, &anchors, depth: 0) ?? .scalar("", isPlain: true)
+            }
         }.get()
     }
 
@@ -87,7 +91,8 @@ enum YAMLNode {
         case YAML_SEQUENCE_START_EVENT, YAML_MAPPING_START_EVENT:
             var items: [YAMLNode] = []
             while let item = try unsafe next(parser, &anchors, depth: depth + 1) { items.append(item) }
-            node = try unsafe event.type == YAML_SEQUENCE_START_EVENT ? .sequence(items) : YAMLNode(keysAndValues: items)
+            node =
+                try unsafe event.type == YAML_SEQUENCE_START_EVENT ? .sequence(items) : YAMLNode(keysAndValues: items)
         default: return nil
         }
         // The anchor is the first field of all three kinds of events.
@@ -99,7 +104,9 @@ enum YAMLNode {
         let pairs = stride(from: 1, to: items.count, by: 2).map { (key: items[$0 - 1].string ?? "", value: items[$0]) }
         var keys: Set<String> = []
         let duplicates = pairs.map(\.key).filter { !keys.insert($0).inserted }
-        guard duplicates.isEmpty else { throw SyntaxError(reason: "duplicate keys: \(duplicates.joined(separator: ", "))") }
+        guard duplicates.isEmpty else {
+            throw SyntaxError(reason: "duplicate keys: \(duplicates.joined(separator: ", "))")
+        }
         self = .mapping(pairs)
     }
 }

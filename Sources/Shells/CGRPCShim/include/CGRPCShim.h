@@ -40,7 +40,7 @@ typedef struct martlet_input_limiter {
     void *context;
     /// Returns the state of a new connection. `certificates` are those that a TLS client has presented, in PEM format, its own
     /// first; without any, the text is empty.
-    void *(*open)(void *context, const char *certificates);
+    void *(*open)(void *context, int descriptor, const char *certificates);
     /// Returns how many of the next bytes the core may process now, or -1 to close the connection. `write_count` is the number
     /// of writes to the connection since the last call.
     ptrdiff_t (*admit)(void *connection, const uint8_t *bytes, size_t count, uint32_t write_count);
@@ -51,7 +51,7 @@ typedef struct martlet_input_limiter {
     int (*pause_output)(void *connection, martlet_endpoint *endpoint);
     /// Called once when the connection ends, before the core is notified. May call `martlet_endpoint_replace`.
     void (*finish)(void *connection, martlet_endpoint *endpoint);
-    /// Frees the state of a connection.
+    /// Frees the state of a connection, before its descriptor is closed.
     void (*close)(void *connection);
 } martlet_input_limiter;
 

@@ -5,4 +5,5 @@
 #include "CPlatformMemory.h"
 #include "CPlatformNames.h"
 #include "CPlatformPasswords.h"
+#include "CPlatformProcess.h"
 #include "CPlatformThread.h"

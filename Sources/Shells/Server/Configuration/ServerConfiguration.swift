@@ -24,6 +24,8 @@ public struct ServerConfiguration: Sendable {
     public var httpListenURLs: [ServerURL] = []
     /// URLs to listen on for metrics and health probes only.
     public var metricsListenURLs: [ServerURL] = []
+    /// URLs to listen on for the read-only web console.
+    public var consoleListenURLs: [ServerURL] = []
     /// URLs that the cluster reports to clients; nil for the URLs on which the member listens.
     public var advertisedClientURLs: [ServerURL]?
     /// URLs at which the other members reach this one; nil for the URLs on which the member listens.
@@ -75,6 +77,8 @@ public struct ServerConfiguration: Sendable {
     package var access = HTTPAccess()
     /// Whether the client port serves the JSON gateway.
     package var servesGateway = true
+    /// Number of parts of the prefixes that have metrics; 0 for none.
+    package var prefixMetricsDepth: UInt32 = 0
     package var features = FeatureGates()
     /// Time in nanoseconds to apply an entry above which a warning is logged.
     package var applyWarningNanoseconds: UInt64 = 100_000_000

@@ -42,7 +42,9 @@ final class FrontEndThread: @unchecked Sendable {
             if current == .draining { server.beginDrain() }
             server.poll(frontEnd, timeoutNanoseconds: current == .draining ? 10_000_000 : Self.maxSleepNanoseconds)
             round()
-            if server.isDrained { _ = phase.compareExchange(expected: .draining, desired: .drained, ordering: .releasing) }
+            if server.isDrained {
+                _ = phase.compareExchange(expected: .draining, desired: .drained, ordering: .releasing)
+            }
         }
         round()
         server.drain(frontEnd, timeoutNanoseconds: 0, round: round)

@@ -40,7 +40,18 @@ struct EventLog {
         case .defragmentation(let report): defragmentationLog.note(report, of: node)
         case .snapshotRejected(let reason):
             logger.warning("rejected a snapshot from the leader", metadata: ["reason": "\(reason)"])
-        case .indexNotSaved(let reason): logger.warning("failed to save the key index", metadata: ["error": "\(reason)"])
+        case .indexNotSaved(let reason):
+            logger.warning("failed to save the key index", metadata: ["error": "\(reason)"])
+        case .spaceIsLow:
+            logger.warning("the database is close to its quota", metadata: StoreSizes(of: node.store).fields)
+        case .compactedForSpace(let revision):
+            logger.warning(
+                "compacted the history because space is low",
+                metadata: ["compact-revision": .stringConvertible(revision)])
+        case .disarmedNoSpace: logger.info("cleared the NOSPACE alarm", metadata: StoreSizes(of: node.store).fields)
+        case .backupFailed(let reason): logger.warning("backup failed", metadata: ["error": "\(reason)"])
+        case .backupStarted(let revision):
+            logger.info("saved a backup snapshot", metadata: ["revision": .stringConvertible(revision)])
         case .snapshotInstalled(let index):
             logger.info("applied snapshot", metadata: ["snapshot-index": .stringConvertible(index.rawValue)])
         case .skippedDefragmentation:

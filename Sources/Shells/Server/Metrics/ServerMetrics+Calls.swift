@@ -18,7 +18,7 @@ struct GRPCMethodLabels {
         let name = parts.first.map(String.init) ?? ""
         method = MetricLabel("grpc_method", parts.last.map(String.init) ?? "")
         service = MetricLabel("grpc_service", name)
-        isInitialized = !name.hasPrefix("v3lockpb.") && !name.hasPrefix("v3electionpb.")
+        isInitialized = !["v3lockpb.", "v3electionpb.", "martletpb."].contains(where: name.hasPrefix)
         let kind =
             switch counts.kind {
             case .unary: "unary"

@@ -1,5 +1,6 @@
 internal import ClientAPI
 internal import GRPCCore
+internal import MVCC
 internal import Metrics
 internal import MonitoringAPI
 internal import Node
@@ -21,6 +22,8 @@ final class ServerMetrics {
     let features: FeatureGates
     /// True if the duration of calls is measured (`--metrics extensive`).
     let isExtensive: Bool
+    /// Number of parts of the prefixes that have metrics; 0 for none.
+    var prefixDepth: UInt32 = 0
     var timings: JobTimings { node.measurements.jobs }
     /// The labels of the gRPC methods, in the order of the server's list.
     let methodLabels: [GRPCMethodLabels]
@@ -50,8 +53,15 @@ final class ServerMetrics {
             memberFamilies + promotionFamilies + proposalFamilies + applyFamilies + keyFamilies + compactionFamilies
             + watchFamilies + leaseFamilies + logFamilies + storeFamilies + snapshotFamilies + callFamilies
             + networkFamilies + probeFamilies(http) + constantFamilies
-        let own = capacityFamilies
+        let own = capacityFamilies + backupFamilies
         let certificates = certificates
-        return { families + own + ProcessStatistics().families + certificates.families }
+        let (depth, statistics) = (prefixDepth, prefixDepth > 0 ? node.statistics.current : nil)
+        return {
+            Array(
+                [
+                    families, own, ProcessStatistics().families, certificates.families,
+                    statistics?.families(depth: depth) ?? [],
+                ].joined())
+        }
     }
 }

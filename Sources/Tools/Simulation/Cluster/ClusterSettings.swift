@@ -64,6 +64,8 @@ package struct ClusterSettings: Equatable, Sendable {
     package var commitByteCount = 64 << 20
     /// Backend quota in bytes; 0 for the default, which no run reaches.
     package var quotaByteCount = 0
+    /// Number of revisions that members keep when they manage their space themselves; 0 if only the operator does.
+    package var spaceRetention = 0
     /// Number of revisions that auto compaction keeps; 0 to disable it.
     package var autoCompactionRevisions = 0
     /// Maximum time that a member needs to prepare a received snapshot, in nanoseconds.
@@ -189,6 +191,10 @@ package struct ClusterSettings: Equatable, Sendable {
         if leaseCheckpointNanoseconds > 0 { settings.leaseCheckpointIntervalNanoseconds = leaseCheckpointNanoseconds }
         settings.commitByteCount = commitByteCount
         settings.quotaByteCount = Int64(quotaByteCount)
+        if spaceRetention > 0 {
+            settings.space.retainedRevisionCount = Int64(spaceRetention)
+            (settings.space.defragmentationPercent, settings.space.disarmsAlarm) = (30, true)
+        }
         if quotaByteCount > 0 { settings.bootstrapDefragmentationByteCount = 1 }
         if autoCompactionRevisions > 0 {
             settings.autoCompactionMode = .revision

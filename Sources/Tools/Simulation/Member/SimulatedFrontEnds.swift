@@ -38,7 +38,9 @@ final class SimulatedFrontEnds: CallHandler {
 
     private subscript(call: CallID) -> FrontEnd { frontEnds[Int(call.index) % frontEnds.count] }
 
-    func unaryCall(_ call: CallID, method: MethodIndex, message: RawSpan) { self[call].unaryCall(call, method: method, message: message) }
+    func unaryCall(_ call: CallID, method: MethodIndex, message: RawSpan) {
+        self[call].unaryCall(call, method: method, message: message)
+    }
 
     func serverStreamCall(_ call: CallID, method: MethodIndex, message: RawSpan) {
         self[call].serverStreamCall(call, method: method, message: message)

@@ -75,7 +75,10 @@ final class SimulatedMember {
     private static let startNanoseconds: UInt64 = 1000
 
     /// Starts a member on a disk, as a new process does.
-    init(disk: SimulatedDisk, clock: SimulatedClock, settings: NodeSettings, frontEndCount: Int = 1) throws(NodeError) {
+    init(
+        disk: SimulatedDisk, clock: SimulatedClock, settings: NodeSettings, frontEndCount: Int = 1,
+        services: EtcdServicesSettings = EtcdServicesSettings()
+    ) throws(NodeError) {
         self.disk = disk
         self.clock = clock
         self.settings = settings
@@ -85,9 +88,11 @@ final class SimulatedMember {
             unixNanoseconds: clock.unixNanoseconds())
         writer = opened.writer
         transport = SimulatedTransport(clock: clock)
-        frontEnds = frontEndCount > 1 ? SimulatedFrontEnds(count: frontEndCount, transport: transport, seed: clock.monotonicNanoseconds()) : nil
+        frontEnds =
+            frontEndCount > 1
+            ? SimulatedFrontEnds(count: frontEndCount, transport: transport, seed: clock.monotonicNanoseconds()) : nil
         let calls: any FrontEnd.Transport = frontEnds?.shared ?? transport
-        var serviceSettings = EtcdServicesSettings()
+        var serviceSettings = services
         serviceSettings.reportedRequestNanoseconds = .max
         serviceSettings.acceptsCommonNames = true
         replica = Replica(
@@ -427,6 +432,7 @@ extension SimulatedMember: ReplicaEnvironment {
     }
 
     func run(_ job: ReadJob) { reads.append(job) }
+    func run(_ job: BackupJob) { unreachable("no simulation enables backups") }
     func run(_ job: PasswordJob) { passwordJobs.append(job) }
     func run(_ job: InstallJob) { installerJobs.append(job) }
     func completion(_ result: JobResult) -> @Sendable () -> Void { { [releases] in releases.add(result) } }

@@ -146,6 +146,7 @@ extension ClusterSettings: DrawnSettings {
             .init("change-bias", \.changeBias),
             .init("commit-bytes", \.commitByteCount),
             .init("quota-bytes", \.quotaByteCount),
+            .init("space-retention", \.spaceRetention),
             .init("lease-checkpoint-nanoseconds", \.leaseCheckpointNanoseconds),
             .init("installer-nanoseconds", \.installerNanoseconds),
             .init("auto-compaction-revisions", \.autoCompactionRevisions),

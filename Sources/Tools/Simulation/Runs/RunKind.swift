@@ -8,6 +8,8 @@ package enum RunKind: String, CaseIterable, Codable, Sendable {
     case cluster
     /// Fixed workloads with a power failure or an error at every disk call.
     case points
+    /// One member that manages its space, with a client that sends more than it can handle.
+    case overload
 
     /// Runs the simulation of a seed.
     package func run(seed: UInt64, _ overrides: Overrides, traceOutput: TraceOutput) throws(SimulationFailure)
@@ -18,6 +20,7 @@ package enum RunKind: String, CaseIterable, Codable, Sendable {
         case .member: try Self.run(MemberRun.self, seed, overrides, traceOutput)
         case .cluster: try Self.run(ClusterRun.self, seed, overrides, traceOutput)
         case .points: try Self.run(PointRun.self, seed, overrides, traceOutput)
+        case .overload: try Self.run(OverloadRun.self, seed, overrides, traceOutput)
         }
     }
 
@@ -40,6 +43,7 @@ package enum RunKind: String, CaseIterable, Codable, Sendable {
         case .member: try Self.settings(MemberRun.self, seed, overrides)
         case .cluster: try Self.settings(ClusterRun.self, seed, overrides)
         case .points: try Self.settings(PointRun.self, seed, overrides)
+        case .overload: try Self.settings(OverloadRun.self, seed, overrides)
         }
     }
 

@@ -1,0 +1,56 @@
+internal import Auth
+internal import EtcdMessages
+internal import MVCC
+internal import Node
+internal import Primitives
+
+extension EtcdServices {
+    /// Maximum number of waiting requests that are executed per round of the loop.
+    private static let maxAdmittedCount = 256
+
+    /// Returns true if a KV request may be executed now. Otherwise it is dispatched again when it is admitted.
+    func admit(_ method: EtcdMethod, _ message: RawSpan, reading byteCount: Int = 0, _ token: RequestToken)
+        throws(EtcdError) -> Bool
+    {
+        let call = CallID(token)
+        return try admission.admit(call, method, message, byteCount: byteCount, now: node.now) { identity(of: call) }
+    }
+
+    func executeWaitingRequests() {
+        guard admission.waitingCount > 0 else { return }
+        while let call = admission.nextExpired(now: node.now) { fail(call, .overloaded) }
+        for _ in 0..<Self.maxAdmittedCount {
+            guard let request = admission.next() else { return }
+            unsafe execute(request.method, request.message.span.bytes, request.call)
+        }
+    }
+
+    /// Returns the name under which a client receives its share.
+    private func identity(of call: CallID) -> String {
+        if case .user(let name, _) = responder.sender(of: call) { return "user \(name.text)" }
+        if let name = responder.certificateName(of: call) { return "certificate \(name.text)" }
+        let address = RequestStats.address(ofPeer: responder.transport.peer(call) ?? "")
+        return "address \(address[..<(address.lastIndex(of: ":") ?? address.endIndex)])"
+    }
+
+    func estimatedByteCount(of request: DeleteRangeRequest) -> Int {
+        var range = RangeRequest()
+        (range.key, range.rangeEnd) = (request.key, request.rangeEnd)
+        return node.mvcc.estimatedByteCount(of: range)
+    }
+
+    /// Returns the estimate for the more expensive branch.
+    func estimatedByteCount(of request: TxnRequest) -> Int {
+        func sum(_ operations: [RequestOp]) -> Int {
+            operations.reduce(0) { total, operation in
+                switch operation.request {
+                case .range(let range): total + node.mvcc.estimatedByteCount(of: range)
+                case .deleteRange(let deletion): total + estimatedByteCount(of: deletion)
+                case .txn(let txn): total + estimatedByteCount(of: txn)
+                default: total
+                }
+            }
+        }
+        return max(sum(request.success), sum(request.failure))
+    }
+}

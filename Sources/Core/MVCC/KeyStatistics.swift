@@ -1,0 +1,120 @@
+package import EtcdMessages
+internal import Primitives
+
+/// Sizes and write rates of prefixes, from a snapshot of the index. It reads no records, and can be used on any thread.
+package struct KeyStatistics: Sendable {
+    /// Maximum number of prefixes, and of keys without a prefix, that a request examines.
+    private static let maxStepCount = 100_000
+    /// Maximum number of bytes that a prefix adds to the requested one.
+    private static let maxPrefixByteCount = 512
+    private static let defaultLimit = 20
+
+    let index: KeyIndex
+    package let revision: Int64
+    /// The revision after which writes count as recent, and the time since then.
+    let recentRevision: Int64
+    let recentMilliseconds: Int64
+
+    /// Returns the largest prefixes that consist of the requested one and `depth` further parts, each ending with a slash.
+    package func prefixes(_ request: PrefixesRequest) -> PrefixesResponse {
+        var response = PrefixesResponse()
+        response.total = usage(of: request.prefix)
+        response.recentMilliseconds = recentMilliseconds
+        var (position, stepCount): (Bytes?, Int) = (request.prefix, 0)
+        while stepCount < Self.maxStepCount, let lower = position.take() {
+            index.visit(from: lower, to: request.prefix.prefixEnd) { (leaf, offset) throws(Never) in
+                stepCount += 1
+                guard let prefix = Self.prefix(of: leaf.keys[offset], request) else {
+                    return stepCount < Self.maxStepCount
+                }
+                response.prefixes.append(usage(of: prefix))
+                position = prefix.prefixEnd
+                return false
+            }
+        }
+        response.incomplete = stepCount == Self.maxStepCount
+        response.prefixes.sort { $0[request.order] > $1[request.order] }
+        response.prefixes = Array(response.prefixes.prefix(request.limit == 0 ? Self.defaultLimit : Int(request.limit)))
+        return response
+    }
+
+    /// Returns the prefix of a key; nil if it has too few parts. A slash at the start of a key ends no part.
+    private static func prefix(of key: Bytes, _ request: PrefixesRequest) -> Bytes? {
+        let slashes = key.indices.dropFirst(max(1, request.prefix.count)).prefix(maxPrefixByteCount).filter {
+            key[$0] == UInt8(ascii: "/")
+        }
+        return slashes.dropFirst(max(0, Int(request.depth) - 1)).first.map { Bytes(key[...$0]) }
+    }
+
+    private func usage(of prefix: Bytes) -> PrefixUsage {
+        var (sum, usage) = (KeyUsage(), PrefixUsage())
+        // Only leaves with recent writes, and the two at the bounds, are read.
+        index.root.cover(from: prefix, to: prefix.prefixEnd) { subtree in
+            guard subtree.lastRevision <= recentRevision else { return false }
+            sum.add(subtree)
+            return true
+        } entry: { entry in
+            sum.add(entry)
+            usage.recentWrites += Int64(entry.changeCount(after: recentRevision))
+        }
+        usage.prefix = prefix
+        usage.keys = Int64(index.liveCount(from: prefix, to: prefix.prefixEnd))
+        (usage.liveBytes, usage.revisions, usage.totalBytes) = (
+            Int64(sum.liveByteCount), Int64(sum.recordCount), Int64(sum.byteCount)
+        )
+        return usage
+    }
+}
+
+extension PrefixUsage {
+    fileprivate subscript(order: PrefixOrder) -> Int64 {
+        switch order {
+        case .keys: keys
+        case .revisions: revisions
+        case .writes: recentWrites
+        default: totalBytes
+        }
+    }
+}
+
+extension PrefixesRequest {
+    /// The keys that the request examines. It needs the same permission as reading them.
+    package var range: RangeRequest {
+        var range = RangeRequest()
+        (range.key, range.rangeEnd) = (prefix.isEmpty ? [0] : prefix, prefix.prefixEnd ?? [0])
+        return range
+    }
+}
+
+extension Bytes {
+    /// The first key after all keys with this prefix; nil if there is none.
+    fileprivate var prefixEnd: Bytes? { lastIndex { $0 < 0xFF }.map { self[..<$0] + [self[$0] + 1] } }
+}
+
+extension MVCCStore {
+    /// Returns the current statistics.
+    ///
+    /// - Parameter revision: The revision that was current `milliseconds` ago.
+    package func statistics(since revision: Int64, milliseconds: Int64) -> KeyStatistics {
+        KeyStatistics(
+            index: index, revision: currentRevision, recentRevision: revision, recentMilliseconds: milliseconds)
+    }
+
+    /// Estimates the length in bytes of the records that a range reads, from the current keys. A single key counts as nothing.
+    package func estimatedByteCount(of request: RangeRequest) -> Int {
+        if request.rangeEnd.isEmpty || request.countOnly { return 0 }
+        let range = KeyRange(request)
+        var byteCount = 0
+        index.root.cover(from: range.lower, to: range.upper) { subtree in
+            byteCount += subtree.liveByteCount
+            return true
+        } entry: {
+            byteCount += $0.liveByteCount
+        }
+        guard request.limit > 0, request.sortTarget != .value,
+            case let count = index.liveCount(from: range.lower, to: range.upper),
+            request.limit < count
+        else { return byteCount }
+        return byteCount / count * Int(request.limit)
+    }
+}

@@ -1,0 +1,71 @@
+internal import ArgumentParser
+internal import Certificates
+internal import EtcdClient
+internal import EtcdMessages
+internal import GRPCCore
+internal import Platform
+internal import Primitives
+
+/// Options of the commands that call a running cluster, with the names and variables of etcdctl.
+struct ClientOptions: ParsableArguments {
+    @Option(help: "Client URLs of members, separated by commas. (default: $ETCDCTL_ENDPOINTS or 127.0.0.1:2379)")
+    var endpoints: String?
+
+    @Option(help: "The certificate authorities of the members. (default: $ETCDCTL_CACERT)")
+    var cacert: String?
+
+    @Option(help: "The client's certificate. (default: $ETCDCTL_CERT)")
+    var cert: String?
+
+    @Option(help: "The key of that certificate. (default: $ETCDCTL_KEY)")
+    var key: String?
+
+    @Option(help: "NAME:PASSWORD, or a name whose password is in $ETCDCTL_PASSWORD. (default: $ETCDCTL_USER)")
+    var user: String?
+
+    private func variable(_ name: String) -> String? { ProcessEnvironment.variables["ETCDCTL_" + name] }
+
+    var urls: [String] {
+        (endpoints ?? variable("ENDPOINTS") ?? "127.0.0.1:2379").split(separator: ",").map(String.init)
+    }
+
+    /// Calls the members in turn until one serves the request.
+    func call<Response: EtcdMessage>(_ path: String, _ request: some EtcdMessage, at urls: [String]) throws -> Response
+    {
+        var failure = EtcdError(.invalidArgument, "there is no endpoint")
+        for url in urls {
+            do {
+                return try withClient(url) { try $0.call(path, request).get() }
+            } catch let error as EtcdError where error.isTemporary {
+                // A member's own reason says more than a failed connection to another.
+                if !failure.message.hasPrefix("etcdserver") { failure = error }
+            }
+        }
+        throw failure
+    }
+
+    private func withClient<Result>(_ url: String, _ body: (EtcdClient) throws -> Result) throws -> Result {
+        var files = CertificateFiles()
+        files.authorities = cacert ?? variable("CACERT") ?? ""
+        files.certificate = cert ?? variable("CERT") ?? ""
+        files.key = key ?? variable("KEY") ?? ""
+        let isSecure = url.hasPrefix("https://") || (!url.hasPrefix("http://") && files != CertificateFiles())
+        let address = try ListenAddress(
+            parsing: String(url.trimmingPrefix("https://").trimmingPrefix("http://").prefix { $0 != "/" }))
+        let client = EtcdClient(address, certificates: isSecure ? try Certificates(files) : nil)
+        defer { client.close() }
+        if let parts = (user ?? variable("USER"))?.split(separator: ":", maxSplits: 1).map(String.init),
+            let name = parts.first
+        {
+            try client.authenticate(user: name, password: parts.dropFirst().first ?? variable("PASSWORD") ?? "")
+        }
+        return try body(client)
+    }
+}
+
+extension EtcdError {
+    /// True if another member or a later attempt may succeed.
+    var isTemporary: Bool {
+        [.unavailable, .deadlineExceeded, .unknown].contains(code) || message == Self.notSupportedForLearner.message
+    }
+}

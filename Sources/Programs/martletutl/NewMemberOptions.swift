@@ -1,0 +1,49 @@
+internal import ArgumentParser
+internal import Configuration
+internal import Node
+internal import OfflineTools
+
+/// The member that a restore creates.
+struct NewMemberOptions: ParsableArguments {
+    @Option(help: "The new data directory.")
+    var dataDir: String?
+
+    @Option(help: "The directory for the write-ahead log. (default: in the data directory)")
+    var walDir: String?
+
+    @Option(help: "The name of this member.")
+    var name = "default"
+
+    @Option(help: "All members of the new cluster.")
+    var initialCluster = "default=http://localhost:2380"
+
+    @Option(help: "The token of the new cluster.")
+    var initialClusterToken = "etcd-cluster"
+
+    @Option(help: "The peer URLs of this member.")
+    var initialAdvertisePeerUrls = "http://localhost:2380"
+
+    func restore(of snapshotPath: String) throws -> SnapshotRestore {
+        let directory = try CommandFailure.required(["data-dir": dataDir])[0]
+        var restore = SnapshotRestore(
+            snapshotPath: snapshotPath, dataDirectory: directory.absolutePath, members: try members())
+        restore.logDirectory = walDir?.absolutePath
+        restore.name = name
+        restore.clusterToken = initialClusterToken
+        return restore
+    }
+
+    /// Returns the members of the new cluster after the checks that a starting member performs.
+    private func members() throws -> [InitialMember] {
+        do {
+            let peerURLs = try ServerURL.list(initialAdvertisePeerUrls)
+            let cluster = try InitialCluster(parsing: initialCluster)
+            try cluster.checkContains(name)
+            try cluster.checkAdvertised(peerURLs, by: name)
+            try cluster.checkDuplicates()
+            return cluster.initialMembers
+        } catch {
+            throw CommandFailure(message: "\(error)")
+        }
+    }
+}

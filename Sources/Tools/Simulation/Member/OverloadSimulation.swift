@@ -1,0 +1,138 @@
+internal import ClientAPI
+internal import Environment
+internal import EtcdMessages
+internal import Node
+internal import Primitives
+internal import SimulatedPlatform
+internal import WriteAheadLog
+
+/// A member whose log syncs once per round, while a greedy client fills its capacity and its quota. No operator helps.
+///
+/// Each client writes increasing numbers to its own key. The rules:
+/// * No acknowledged write is lost, and no write that was rejected because of overload is executed.
+/// * The other clients are never rejected because of overload, and wait only a few rounds.
+/// * Every client can write again soon after the space has run out.
+struct OverloadSimulation {
+    private static let roundNanoseconds: UInt64 = 20_000_000
+    private static let maxWaitingRoundCount = 6
+    private static let maxRoundCountWithoutSpace = 500
+    private static let greedyClient = 0
+
+    var trace = SimulationTrace()
+    private let settings: OverloadRun.Settings
+    private var entropy: SeededEntropy
+    private var member: SimulatedMember
+    private var round = 0
+    private var lastNumber: UInt64 = 0
+    private var pending: [CallNumber: (client: Int, round: Int)] = [:]
+    /// The last acknowledged write of each client.
+    private var acknowledged: [(number: UInt64, round: Int)]
+    private var rejected: Set<UInt64> = []
+    private var counts: [String: Int] = [:]
+
+    init(seed: UInt64, settings: OverloadRun.Settings) throws(SimulationFailure) {
+        self.settings = settings
+        entropy = SeededEntropy(seed: ~seed)
+        acknowledged = Array(repeating: (0, 0), count: 1 + settings.clientCount)
+        member = try Self.start(SimulatedDisk(), SimulatedClock(unixNanoseconds: 1_700_000_000_000_000_000), settings)
+    }
+
+    private static func start(_ disk: SimulatedDisk, _ clock: SimulatedClock, _ settings: OverloadRun.Settings)
+        throws(SimulationFailure) -> SimulatedMember
+    {
+        var node = NodeSettings(dataDirectory: "/data")
+        (node.logSettings.segmentByteCount, node.snapshotEntryCount, node.quotaByteCount) = (
+            500_000, 200, Int64(settings.quotaByteCount)
+        )
+        (node.space.reservePercent, node.space.countsUsedSpace) = (settings.reservePercent, settings.reservePercent > 0)
+        (node.space.retainedRevisionCount, node.space.defragmentationPercent, node.space.disarmsAlarm) = (20, 30, true)
+        var services = EtcdServicesSettings()
+        services.capacityByteCount = settings.capacityByteCount
+        do throws(NodeError) {
+            let member = try SimulatedMember(
+                disk: disk, clock: clock, settings: node, frontEndCount: settings.frontEndCount, services: services)
+            member.settle()
+            return member
+        } catch {
+            throw SimulationFailure("the member does not start: \(error)")
+        }
+    }
+
+    mutating func run() throws(SimulationFailure) -> RunOutcome {
+        let crashes = Set(
+            (0..<settings.crashCount).map { _ in entropy.below(settings.roundCount) } + [settings.roundCount - 1])
+        while round < settings.roundCount {
+            for _ in 0..<settings.floodCount { put(Self.greedyClient, byteCount: 4000 + entropy.below(8000)) }
+            for client in acknowledged.indices.dropFirst()
+            where !pending.values.contains(where: { $0.client == client }) {
+                put(client, byteCount: 0)
+            }
+            member.advance(nanoseconds: Self.roundNanoseconds)
+            if member.savesSnapshotNext { member.run(.log) }
+            for actor in member.runnableActors { member.run(actor) }
+            for _ in 0..<entropy.below(100) where member.isRunnable(.store) { member.run(.store) }
+            try checkResults()
+            if crashes.contains(round) { try crash() }
+            round += 1
+        }
+        return RunOutcome(
+            traceHash: trace.hash, virtualNanoseconds: member.clock.monotonicNanoseconds(), leastNanoseconds: 0,
+            operationCount: Int(lastNumber),
+            faultCounts: ["crash": crashes.count], counts: counts)
+    }
+
+    private mutating func put(_ client: Int, byteCount: Int) {
+        lastNumber += 1
+        var request = PutRequest()
+        (request.key, request.value) = (
+            Bytes(text: "\(client)"), Bytes(bigEndian: lastNumber) + Bytes(repeating: 1, count: byteCount)
+        )
+        pending[CallNumber(rawValue: lastNumber)] = (client, round)
+        member.call(.put, request, CallNumber(rawValue: lastNumber), as: .certificate(request.key))
+    }
+
+    private mutating func checkResults() throws(SimulationFailure) {
+        for (number, result) in member.takeResults() {
+            guard let client = pending.removeValue(forKey: number)?.client else {
+                throw SimulationFailure("a second response")
+            }
+            trace.add("result", [UInt64(round), number.rawValue], "round \(round), client \(client): \(result)")
+            switch result {
+            case .success:
+                acknowledged[client] = (number.rawValue, round)
+                counts["acknowledged writes", default: 0] += 1
+            case .failure(.overloaded) where client == Self.greedyClient:
+                rejected.insert(number.rawValue)
+                counts["writes rejected for overload", default: 0] += 1
+            case .failure(.noSpace) where client == Self.greedyClient || settings.reservePercent == 0:
+                counts["writes without space", default: 0] += 1
+            case .failure(let error): throw SimulationFailure("client \(client) was rejected: \(error)")
+            }
+        }
+        if pending.values.contains(where: {
+            $0.client != Self.greedyClient && round - $0.round > Self.maxWaitingRoundCount
+        }) {
+            throw SimulationFailure("a client waits for too long")
+        }
+        if acknowledged.contains(where: { round - $0.round > Self.maxRoundCountWithoutSpace }) {
+            throw SimulationFailure("a client cannot write for too long")
+        }
+    }
+
+    private mutating func crash() throws(SimulationFailure) {
+        member = try Self.start(member.disk.crashClone(.loseAllUnsynced, entropy: &entropy), member.clock, settings)
+        pending = [:]
+        for (client, write) in acknowledged.enumerated() {
+            var request = RangeRequest()
+            request.key = Bytes(text: "\(client)")
+            member.call(.range, request, CallNumber(rawValue: 0))
+            let stored = (try? member.takeResults().first.map { try RangeResponse(decoding: $0.result.get().body) })?
+                .kvs.first
+            let number = stored.flatMap { UInt64(bigEndianBytes: Bytes($0.value.prefix(8))) } ?? 0
+            guard number >= write.number, !rejected.contains(number) else {
+                throw SimulationFailure(
+                    "the key of client \(client) has write \(number) after write \(write.number) was acknowledged")
+            }
+        }
+    }
+}

@@ -1,0 +1,45 @@
+import Primitives
+import Testing
+
+@testable import ClientAPI
+
+@Suite struct AdmissionTests {
+    /// There is room for one large request, and for 16 waiting ones.
+    private let admission = Admission(capacity: 64 * Admission.callByteCount) { _, _ in }
+
+    private func call(_ index: UInt32) -> CallID { CallID(index: index, generation: 0) }
+
+    @discardableResult
+    private func admit(_ index: UInt32, _ client: String, megabytes: Int = 1) throws(EtcdError) -> Bool {
+        try admission.admit(call(index), .range, RawSpan(), byteCount: megabytes << 20, now: 0) { client }
+    }
+
+    @Test func clientsReceiveEqualBytesAndSmallRequestsDoNotWait() throws {
+        #expect(try admit(0, "a", megabytes: 1000))
+        for index in UInt32(1)...3 { #expect(try !admit(index, "a", megabytes: 5)) }
+        for index in UInt32(11)...16 { try admit(index, "b", megabytes: 2) }
+        #expect(try admit(20, "a", megabytes: 0) && admission.next() == nil)
+        for index: UInt32 in [0, 20] { admission.end(call(index)) }
+        var order: [UInt32] = []
+        while admission.nextDeadline == 0, let request = admission.next() {
+            order.append(request.call.index)
+            admission.end(request.call)
+        }
+        #expect(order == [11, 12, 1, 13, 14, 2, 15, 16, 3] && admission.runningCost == 0)
+    }
+
+    @Test func aFullQueueRejectsOnlyTheClientThatFillsIt() throws {
+        for index in UInt32(0)...16 { try admit(index, "a") }
+        #expect(throws: EtcdError.overloaded) { try admit(17, "a") }
+        #expect(try !admit(18, "b") && admission.rejectedCount == 1)
+    }
+
+    @Test func requestsLeaveTheQueueWhenTheyAreCancelledOrExpire() throws {
+        for index in UInt32(0)...2 { try admit(index, "a") }
+        admission.end(call(1))
+        #expect(admission.nextExpired(now: admission.nextDeadline - 1) == nil)
+        #expect(admission.nextExpired(now: admission.nextDeadline) == call(2))
+        admission.end(call(0))
+        #expect(admission.next() == nil && admission.nextDeadline == .max)
+    }
+}

@@ -1,0 +1,38 @@
+"""One user sends more lists than the member can serve."""
+import grpc
+import pytest
+
+from support.messages import encode
+from support.servers import Server, log_records, wait_until
+
+RANGE = "/etcdserverpb.KV/Range"
+LIST = encode("etcdserverpb.RangeRequest", {"key": b"k", "range_end": b"l", "keys_only": True, "sort_target": 4, "sort_order": 1, "limit": 1})
+
+
+@pytest.mark.parametrize("front_ends", ["1", "3"])
+def test_other_users_keep_their_share(front_ends, monkeypatch):
+    monkeypatch.setenv("MARTLET_FRONT_ENDS", front_ends)
+    with Server(flags=["--overload-capacity-bytes", str(4 << 20), "--bcrypt-cost", "4"]) as server, server.client() as greedy, server.client() as client:
+        for start in range(0, 20_000, 100):
+            client.call("KV/Txn", success=[{"request_put": {"key": b"k%d" % number, "value": bytes(1000)}} for number in range(start, start + 100)])
+        for name in (b"root", b"greedy"):
+            client.call("Auth/UserAdd", name=name, password=name)
+            client.call("Auth/UserGrantRole", user=name, role=b"root")
+        client.call("Auth/AuthEnable")
+        tokens = {name: [("token", client.call("Auth/Authenticate", name=name, password=name)["token"].decode())] for name in (b"root", b"greedy")}
+        flood = [greedy.channel.unary_unary(RANGE).future(LIST, metadata=tokens[b"greedy"]) for _ in range(1000)]
+        assert wait_until(lambda: server.metric("martlet_overload_rejected_total"))
+        for path, request in ((RANGE, LIST), ("/etcdserverpb.Lease/LeaseGrant", b"\x08\x3c"), ("/etcdserverpb.KV/Put", b"\x0a\x01z")):
+            assert client.unary(path, request, metadata=tokens[b"root"])[0] == 0
+        # In the order of arrival, the queue would be empty by now.
+        assert server.metric("martlet_overload_waiting_requests") > 100
+        rejected = wait_until(lambda: next((call for call in flood if call.done() and call.code() != grpc.StatusCode.OK), None))
+        assert (rejected.code(), rejected.details()) == (grpc.StatusCode.RESOURCE_EXHAUSTED, "etcdserver: too many requests")
+        assert dict(rejected.trailing_metadata())["grpc-retry-pushback-ms"] == "1000"
+        assert {record["client"] for record in log_records(server.log) if "overload" in record["msg"]} == {"user greedy"}
+        greedy.close()
+        assert wait_until(lambda: server.metric("martlet_overload_waiting_requests") + server.metric("martlet_overload_running_bytes") == 0)
+        server.kill()
+        with server.start().client() as reader:
+            token = reader.call("Auth/Authenticate", name=b"root", password=b"root")["token"].decode()
+            assert b"\x0a\x01z" in reader.unary(RANGE, b"\x0a\x01z", metadata=[("token", token)])[2]

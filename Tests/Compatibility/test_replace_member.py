@@ -1,0 +1,56 @@
+"""`martletutl replace-member` with the command of docs/replacing-members.md, which is killed after each of its steps."""
+import os
+import re
+import subprocess
+
+import pytest
+
+from support.cluster import Cluster
+from support.servers import MARTLETUTL, ROOT, run
+
+
+def commands(old_id, new, endpoint):
+    """Returns the documented commands for a running and for a lost member."""
+    values = {"martletutl": MARTLETUTL, "8e9e05c52164694d": f"{old_id:x}", "m4": new.name, "http://10.0.0.4:2380": new.peer_url, "10.0.0.1:2379": endpoint}
+    with open(os.path.join(ROOT, "docs", "replacing-members.md"), encoding="utf-8") as page:
+        return [[values.get(word, word) for word in line.split()] for line in page if line.startswith("    martletutl")]
+
+
+def run_until(command, text):
+    """Kills the command when it prints a text. Returns its output."""
+    output = ""
+    with subprocess.Popen([*command, "--timeout", "60s"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+        while text not in output and (line := process.stdout.readline()):
+            output += line
+        process.kill()
+    assert text in output, output
+    return output
+
+
+@pytest.mark.parametrize(("program", "is_lost"), [("martlet", False), ("martlet", True), ("etcd", False)])
+def test_replacing_the_leader(program, is_lost):
+    with Cluster([program] * 3) as cluster:
+        cluster.fill(200, b"k")
+        old, others = cluster.leader(), cluster.followers()
+        old_id, new = old.status()["header"]["member_id"], cluster.member("martlet")
+        assert "there is no member 1234" in run(*commands(0x1234, new, old.endpoint)[0])[2]
+        usual, for_lost = commands(old_id, new, f"{old.endpoint},{others[0].endpoint}")
+        command = for_lost if is_lost else usual
+        if is_lost:
+            old.kill()
+            run_until(usual, "use --remove-first")
+            run_until(command, "removed the old member")
+        run_until(command, "added the new member")
+        new.initial, new.state = re.search('ETCD_INITIAL_CLUSTER="(.*)"', run_until(command, "has not started"))[1], "existing"
+        new.launch()
+        cluster.wait_status(new)
+        new.kill()
+        new.launch()
+        run_until(command, "promoted")
+        for _ in range(2):
+            code, _, error = run(*command, seconds=90)
+            assert code == 0, error
+        with new.wait().client() as client:
+            members = client.call("Cluster/MemberList", linearizable=True)["members"]
+            assert {(member["name"].decode(), member.get("isLearner", False)) for member in members} == {(member.name, False) for member in (*others, new)}
+            assert client.call("KV/Range", key=b"k", range_end=b"l", count_only=True)["count"] > 0

@@ -1,0 +1,69 @@
+import Environment
+import EtcdMessages
+import Primitives
+import Testing
+
+@testable import MVCC
+
+@Suite struct KeyStatisticsTests {
+    private func prefixes(_ bench: Bench, _ prefix: String = "", depth: UInt32 = 1, since revision: Int64 = 0)
+        -> PrefixesResponse
+    {
+        var request = PrefixesRequest()
+        (request.prefix, request.depth) = (Bytes(text: prefix), depth)
+        return bench.mvcc.statistics(since: revision, milliseconds: 1).prefixes(request)
+    }
+
+    /// Computes the usage of a prefix from the stored records.
+    private func scan(_ bench: Bench, _ prefix: Bytes, since revision: Int64) throws -> PrefixUsage {
+        var (usage, live) = (PrefixUsage(), [Bytes: Int]())
+        try bench.mvcc.scanHistory(from: 1) { head, record in
+            guard head.key.starts(with: prefix) else { return true }
+            live[head.key] = head.isDeletion ? nil : record.byteCount
+            usage.revisions += 1
+            usage.totalBytes += Int64(record.byteCount)
+            if head.revision.main > revision { usage.recentWrites += 1 }
+            return true
+        }
+        (usage.prefix, usage.keys, usage.liveBytes) = (prefix, Int64(live.count), Int64(live.values.reduce(0, +)))
+        return usage
+    }
+
+    @Test func sumsMatchTheRecordsAfterSplitsMergesAndRestarts() throws {
+        let bench = try Bench()
+        var entropy = SeededEntropy(seed: 1)
+        // Long keys make the tree deep.
+        func key() -> String { "\(entropy.below(3))/\(String(repeating: "x", count: 1500))\(entropy.below(300))" }
+        for round in 0..<12 {
+            for _ in 0..<150 { try bench.put(key(), String(repeating: "v", count: entropy.below(200))) }
+            try bench.delete(key(), to: key())
+            if round % 3 == 2 { _ = try bench.mvcc.compact(to: bench.mvcc.currentRevision - 20) }
+            while bench.mvcc.hasPendingCompaction { try bench.mvcc.compactionStep(budget: 100) }
+            if round == 7 { try bench.restart() }
+            let since = bench.mvcc.currentRevision - Int64(round % 2 * 10)
+            let response = prefixes(bench, since: since)
+            #expect(response.prefixes.count == 3)
+            for usage in try response.prefixes + [#require(response.total)] {
+                #expect(try usage == scan(bench, usage.prefix, since: since))
+            }
+        }
+    }
+
+    @Test func prefixesEndWithASlash() throws {
+        let bench = try Bench()
+        for key in ["/r/a/1", "/r/b/1", "/r/b/2", "/r/c", "top", "x/1"] { try bench.put(key) }
+        #expect(prefixes(bench).prefixes.map(\.prefix.text) == ["/r/", "x/"])
+        #expect(prefixes(bench, depth: 2).prefixes.map(\.prefix.text) == ["/r/b/", "/r/a/"])
+        #expect(prefixes(bench, "/r/").prefixes.map(\.keys) == [2, 1] && prefixes(bench, "/r/").total?.keys == 4)
+    }
+
+    @Test func estimatesRespectTheLimit() throws {
+        let bench = try Bench()
+        for number in 100..<400 { try bench.put("\(number)", String(repeating: "v", count: 1000)) }
+        for (end, limit, kilobytes) in [("3", 0, 100), ("3", 10, 10), ("3", 1000, 100), ("\0", 0, 200), ("1", 5, 0)] {
+            var request = RangeRequest()
+            (request.key, request.rangeEnd, request.limit) = (Bytes(text: "2"), Bytes(text: end), Int64(limit))
+            #expect((kilobytes * 1000...kilobytes * 1020).contains(bench.mvcc.estimatedByteCount(of: request)))
+        }
+    }
+}
