@@ -4,8 +4,13 @@ import Testing
 @testable import ClientAPI
 
 @Suite struct AdmissionTests {
-    /// There is room for one large request, and for 16 waiting ones.
+    /// There is room for four lists, and for 16 waiting ones.
     private let admission = Admission(capacity: 64 * Admission.callByteCount) { _, _ in }
+
+    /// Leaves room for one list.
+    init() throws {
+        for index in UInt32(30)...32 { try #require(try admit(index, "c", megabytes: 1000)) }
+    }
 
     private func call(_ index: UInt32) -> CallID { CallID(index: index, generation: 0) }
 
@@ -25,7 +30,7 @@ import Testing
             order.append(request.call.index)
             admission.end(request.call)
         }
-        #expect(order == [11, 12, 1, 13, 14, 2, 15, 16, 3] && admission.runningCost == 0)
+        #expect(order == [11, 12, 1, 13, 14, 2, 15, 16, 3])
     }
 
     @Test func aFullQueueRejectsOnlyTheClientThatFillsIt() throws {
@@ -41,5 +46,12 @@ import Testing
         #expect(admission.nextExpired(now: admission.nextDeadline) == call(2))
         admission.end(call(0))
         #expect(admission.next() == nil && admission.nextDeadline == .max)
+    }
+
+    @Test func stalledWritesDoNotDelayReads() throws {
+        let admitted = try (40..<57).count {
+            try admission.admit(call($0), .put, RawSpan(), byteCount: 0, now: 0) { "a" }
+        }
+        #expect(try admitted == 16 && admit(0, "a", megabytes: 0))
     }
 }

@@ -33,6 +33,8 @@ def test_other_users_keep_their_share(front_ends, monkeypatch):
         greedy.close()
         assert wait_until(lambda: server.metric("martlet_overload_waiting_requests") + server.metric("martlet_overload_running_bytes") == 0)
         server.kill()
-        with server.start().client() as reader:
+        server.launch()
+        with server.client() as reader:
+            assert wait_until(lambda: "user name is empty" in reader.rejection("KV/Range", key=b"z"))
             token = reader.call("Auth/Authenticate", name=b"root", password=b"root")["token"].decode()
             assert b"\x0a\x01z" in reader.unary(RANGE, b"\x0a\x01z", metadata=[("token", token)])[2]

@@ -5,7 +5,7 @@ import time
 
 from support.servers import Server, log_records, wait_until
 
-QUOTA = 16 << 20
+QUOTA = 48 << 20  # a file grows in steps of 16 MiB
 VALUE = bytes(100_000)
 
 
@@ -30,6 +30,7 @@ def test_a_member_recovers_from_its_alarm():
         with server.client() as client:
             count = fill(client)
             assert client.rejection("KV/Put", key=b"k", value=VALUE) and client.call("Maintenance/Alarm")["alarms"]
+        full = os.path.getsize(server.path("snap", "db"))
         server.command += ["--quota-compaction-retention", "10", "--auto-defrag-free-percent", "50", "--auto-disarm-nospace"]
         for message in ("compacted the history", "defragment"):
             server.kill()
@@ -39,7 +40,7 @@ def test_a_member_recovers_from_its_alarm():
         with server.start().client() as client:
             assert wait_until(lambda: not client.rejection("KV/Put", key=b"k", value=VALUE)), server.log_tail()
             assert client.call("KV/Range", key=b"k")["kvs"][0]["version"] > count
-            assert wait_until(lambda: os.path.getsize(server.path("snap", "db")) < QUOTA / 2)
+            assert wait_until(lambda: os.path.getsize(server.path("snap", "db")) < full - QUOTA / 2)
 
 
 def test_the_reserve_and_free_pages():

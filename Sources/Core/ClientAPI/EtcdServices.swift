@@ -20,7 +20,7 @@ package struct EtcdServicesSettings: Sendable {
     package var reportedRequestNanoseconds: UInt64 = 300_000_000
     /// Receives the statistics of these requests, on the loop's thread.
     package var reportRequest: @Sendable (RequestStats) -> Void = { _ in }
-    /// Total cost in bytes of the large requests in progress, above which further ones wait (`Admission`).
+    /// Total cost in bytes of the lists in progress, above which further ones wait (`Admission`).
     package var capacityByteCount = 256 << 20
     /// Receives the client of a request that was rejected because of overload, and the number of all such requests.
     package var reportOverload: @Sendable (String, Int) -> Void = { _, _ in }

@@ -2,28 +2,28 @@ internal import Primitives
 
 /// Limits the total cost of the KV requests in progress. Further ones wait in a fair queue, or are rejected (docs/overload.md).
 ///
-/// A cost is the estimated number of bytes that a request reads and writes. Small and large requests have separate capacities, so
-/// that small ones never wait for lists.
+/// A cost is the estimated number of bytes that a request reads and writes. Small reads, writes and lists have separate
+/// capacities, so that none of them waits for another kind.
 package final class Admission {
     private struct Lane {
         let capacity: Int
         var queue: FairQueue
         var runningCost = 0
 
-        /// The last admitted request may exceed the capacity, so that no request is too large.
         var hasRoom: Bool { runningCost < capacity }
     }
 
     /// The cost of any call.
     static let callByteCount = 4096
-    private static let largeCost = 256 << 10
+    /// Number of bytes from which on a request that reads them is a list.
+    private static let listByteCount = 256 << 10
     private static let maxWaitNanoseconds: UInt64 = 30_000_000_000
     private static let reportNanoseconds: UInt64 = 1_000_000_000
 
-    /// For small and for large requests.
+    /// For small reads, for writes and transactions, and for lists.
     private var lanes: [Lane]
     /// The requests in progress, by `CallID.arrayIndex`.
-    private var running: [(call: CallID, cost: Int)?] = []
+    private var running: [(call: CallID, lane: Int, cost: Int)?] = []
     private let report: (_ client: String, _ totalCount: Int) -> Void
     private var nextReport: UInt64 = 0
     package private(set) var rejectedCount = 0
@@ -31,21 +31,16 @@ package final class Admission {
     /// - Parameter report: Receives the client of a rejected request, at most once per second.
     init(capacity: Int, report: @escaping (String, Int) -> Void) {
         self.report = report
-        lanes = [max(1, capacity / 4), capacity].map {
+        lanes = [max(1, capacity / 4), max(1, capacity / 4), capacity].map {
             Lane(capacity: $0, queue: FairQueue(maxByteCount: max(1, capacity / 4)))
         }
     }
 
-    package var waitingCount: Int { lanes[0].queue.count + lanes[1].queue.count }
-    package var runningCost: Int { lanes[0].runningCost + lanes[1].runningCost }
+    package var waitingCount: Int { lanes.indices.reduce(0) { $0 + lanes[$1].queue.count } }
+    package var runningCost: Int { lanes.reduce(0) { $0 + $1.runningCost } }
 
-    private static func lane(of cost: Int) -> Int { cost < largeCost ? 0 : 1 }
-
-    private func cost(ofRunning call: CallID) -> Int? {
-        guard call.arrayIndex < running.count, let entry = running[call.arrayIndex], entry.call == call else {
-            return nil
-        }
-        return entry.cost
+    private func isRunning(_ call: CallID) -> Bool {
+        call.arrayIndex < running.count && running[call.arrayIndex]?.call == call
     }
 
     /// Returns true if a request may be executed now. Otherwise `next` or `nextExpired` returns it later.
@@ -55,11 +50,11 @@ package final class Admission {
     func admit(
         _ call: CallID, _ method: EtcdMethod, _ message: RawSpan, byteCount: Int, now: UInt64, client: () -> String
     ) throws(EtcdError) -> Bool {
-        if cost(ofRunning: call) != nil { return true }
+        if isRunning(call) { return true }
         let cost = Self.callByteCount + message.byteCount + byteCount
-        let lane = Self.lane(of: cost)
+        let lane = byteCount >= Self.listByteCount ? 2 : method == .range ? 0 : 1
         if lanes[lane].hasRoom, lanes[lane].queue.count == 0 {
-            start(call, cost: cost)
+            start(call, in: lane, cost: cost)
             return true
         }
         let request = FairQueue.Request(
@@ -70,17 +65,18 @@ package final class Admission {
         throw .overloaded
     }
 
-    private func start(_ call: CallID, cost: Int) {
+    private func start(_ call: CallID, in lane: Int, cost: Int) {
+        // A single huge request is no overload.
+        let cost = min(cost, max(1, lanes[lane].capacity / 4))
         while running.count <= call.arrayIndex { running.append(nil) }
-        running[call.arrayIndex] = (call, cost)
-        lanes[Self.lane(of: cost)].runningCost += cost
+        running[call.arrayIndex] = (call, lane, cost)
+        lanes[lane].runningCost += cost
     }
 
     /// Handles the end of any call.
     func end(_ call: CallID) {
-        if let cost = cost(ofRunning: call) {
-            running[call.arrayIndex] = nil
-            lanes[Self.lane(of: cost)].runningCost -= cost
+        if isRunning(call), let (_, lane, cost) = running[call.arrayIndex].take() {
+            lanes[lane].runningCost -= cost
         } else if waitingCount > 0 {
             for lane in lanes.indices { lanes[lane].queue.remove(call) }
         }
@@ -90,7 +86,7 @@ package final class Admission {
     func next() -> FairQueue.Request? {
         for lane in lanes.indices where lanes[lane].hasRoom {
             guard let request = lanes[lane].queue.next() else { continue }
-            start(request.call, cost: request.cost)
+            start(request.call, in: lane, cost: request.cost)
             return request
         }
         return nil

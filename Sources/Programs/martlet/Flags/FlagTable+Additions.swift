@@ -30,6 +30,6 @@ extension FlagTable {
         Flag("listen-console-urls", .urls, "", "URLs that serve the read-only web console."),
         Flag(
             "overload-capacity-bytes", .integer(.uint), "268435456",
-            "Estimated size of the large requests in progress above which further ones wait. 0 is unlimited."),
+            "Estimated size of the lists in progress above which further ones wait. 0 is unlimited."),
     ]
 }

@@ -24,6 +24,8 @@ struct ClientHistory {
 
     private struct Read {
         var request: RangeRequest
+        /// The response to a read of a past revision if it was readable at the request. A long read survives a later compaction.
+        var pastResponse: RangeResponse?
         /// Lowest revision that is not stale.
         var leastRevision: Int64
     }
@@ -58,7 +60,9 @@ struct ClientHistory {
     }
 
     mutating func requested(_ request: RangeRequest, _ token: CallNumber) {
-        reads[token] = Read(request: request, leastRevision: request.serializable ? 1 : model.revision)
+        reads[token] = Read(
+            request: request, pastResponse: request.revision > 0 ? try? model.range(request).get() : nil,
+            leastRevision: request.serializable ? 1 : model.revision)
     }
 
     /// Checks a response.
@@ -140,7 +144,9 @@ struct ClientHistory {
         guard let seen else {
             throw SimulationFailure("\(read.request) returned revision \(reply.revision), which never existed")
         }
-        guard case .success(let response) = seen.range(read.request), response.encoded() == reply.body else {
+        guard let response = read.pastResponse ?? (try? seen.range(read.request).get()),
+            response.encoded() == reply.body
+        else {
             throw SimulationFailure(
                 "\(read.request) at \(reply.revision): got \(reply), expected \(seen.range(read.request))")
         }

@@ -310,7 +310,7 @@ struct WatchClients {
             updateReadiness(member)
             try drain(member)
             updateReadiness(member)
-        } while member.stopError == nil && (member.node.watches.hasWork || !isDry)
+        } while member.stopError == nil && (member.node.watches.hasWork || !isDry || member.finishHistoryJob())
         try conclude()
     }
 }

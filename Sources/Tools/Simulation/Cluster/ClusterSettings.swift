@@ -66,6 +66,7 @@ package struct ClusterSettings: Equatable, Sendable {
     package var quotaByteCount = 0
     /// Number of revisions that members keep when they manage their space themselves; 0 if only the operator does.
     package var spaceRetention = 0
+    package var frontEndCount = 1
     /// Number of revisions that auto compaction keeps; 0 to disable it.
     package var autoCompactionRevisions = 0
     /// Maximum time that a member needs to prepare a received snapshot, in nanoseconds.

@@ -189,7 +189,7 @@ extension ClusterSimulation {
                 try watches[position].clients.drain(member)
                 updateReadiness(member)
             } while member.node.watches.hasWork
-                || !watches[position].clients.isDry
+                || !watches[position].clients.isDry || member.finishHistoryJob()
             try watches[position].clients.conclude()
         }
     }

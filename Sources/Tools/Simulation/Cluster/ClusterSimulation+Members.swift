@@ -26,7 +26,7 @@ extension ClusterSimulation {
         trace.add("start", [now], host.name)
         if Canary.storesOutdated.isChosen { host.restoreStore(nodeSettings(of: host).storePath) }
         do throws(NodeError) {
-            try host.start(nodeSettings(of: host), frontEndCount: settings.member.frontEndCount, now: now)
+            try host.start(nodeSettings(of: host), frontEndCount: settings.frontEndCount, now: now)
         } catch {
             return try rejected(host, error)
         }

@@ -329,6 +329,14 @@ final class SimulatedMember {
         return revocations
     }
 
+    /// Runs the read jobs up to a search of the history, if watches wait for one. Returns false if there is none.
+    func finishHistoryJob() -> Bool {
+        guard stopError == nil, let last = reads.lastIndex(where: { if case .history = $0 { true } else { false } })
+        else { return false }
+        for _ in 0...last { run(.reader) }
+        return true
+    }
+
     /// Runs until the member is ready for clients and has applied its log.
     func settle() {
         for _ in 0..<10_000 where !isReady && stopError == nil {

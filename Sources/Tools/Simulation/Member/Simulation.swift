@@ -71,8 +71,7 @@ package final class Simulation {
         on disk: SimulatedDisk, _ clock: SimulatedClock, _ settings: SimulationSettings
     ) throws(SimulationFailure) -> SimulatedMember {
         do throws(NodeError) {
-            return try SimulatedMember(
-                disk: disk, clock: clock, settings: settings.nodeSettings(), frontEndCount: settings.frontEndCount)
+            return try SimulatedMember(disk: disk, clock: clock, settings: settings.nodeSettings())
         } catch {
             throw SimulationFailure("the member does not start: \(error)")
         }

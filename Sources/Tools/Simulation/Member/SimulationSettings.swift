@@ -28,7 +28,6 @@ package struct SimulationSettings: Equatable, Sendable {
     /// Number of keys from which on data counts as large; 0 for the server's thresholds, which a simulation does not reach. Large
     /// data is read in jobs, is lent to responses, waits for their budget, and has an index file.
     package var largeKeyCount = 0
-    package var frontEndCount = 1
     package var segmentByteCount = 64_000
     /// Number of log segments that are kept although they are no longer needed.
     package var keptSegmentCount = 5

@@ -138,7 +138,7 @@ extension ClusterSettings: DrawnSettings {
             .init("commit-changes", \.member.commitChangeCount),
             .init("commit-nanoseconds", \.member.commitIntervalNanoseconds),
             .init("large-keys", \.member.largeKeyCount),
-            .init("front-ends", \.member.frontEndCount),
+            .init("front-ends", \.frontEndCount),
             .init("compaction-batch", \.member.compactionBatchCount),
             .init("segment-bytes", \.member.segmentByteCount),
             .init("clock-offset-seconds", \.clockOffsetSeconds, smallest: 0),

@@ -55,7 +55,6 @@ extension SimulationSettings: DrawnSettings {
             .init("commit-changes", \.commitChangeCount),
             .init("commit-nanoseconds", \.commitIntervalNanoseconds),
             .init("large-keys", \.largeKeyCount),
-            .init("front-ends", \.frontEndCount),
             .init("compaction-batch", \.compactionBatchCount),
             .init("segment-bytes", \.segmentByteCount),
             .init("kept-segments", \.keptSegmentCount),
