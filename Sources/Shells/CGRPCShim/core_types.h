@@ -14,5 +14,6 @@ struct CoreClosure {
     void (*function)(void *argument, uintptr_t *error);
     void *argument;
     uintptr_t error;
-    uintptr_t others[4];
+    /// Debian's build uses five.
+    uintptr_t others[12];
 };
