@@ -17,6 +17,7 @@ ONLY_IN_ETCD_35 = {
     r"go_.*": "there is no Go runtime",
 }
 ONLY_IN_MARTLET = {
+    r"martlet_.*": "features that etcd does not have",
     r"etcd_disk_wal_write_duration_seconds": "since 3.6",
     r"etcd_network_known_peers": "since 3.6",
     r"etcd_server_feature_enabled": "since 3.6",

@@ -78,7 +78,7 @@ def expressions(text):
 def running_prometheus(tmp_path_factory):
     folder = tmp_path_factory.mktemp("prometheus")
     certificate, key = Authority(str(folder)).issue("member", hosts=f"IP:127.0.0.1, IP:{Loopback().host}", seconds=20 * 86400)
-    flags = ["--metrics", "extensive", "--peer-cert-file", certificate, "--peer-key-file", key, "--peer-trusted-ca-file", f"{folder}/ca.crt"]
+    flags = ["--metrics", "extensive", "--backup-dir", "backups", "--peer-cert-file", certificate, "--peer-key-file", key, "--peer-trusted-ca-file", f"{folder}/ca.crt"]
     with Cluster(["martlet"] * 3, Settings(scheme="https", flags=flags)) as cluster:
         with Prometheus(folder, [member.endpoint for member in cluster.members]).running() as started:
             yield started, cluster
