@@ -21,6 +21,7 @@ static_assert(sizeof(CoreClosure) <= sizeof(martlet_completion::closure), "room 
 
 void completed(void *argument, uintptr_t *error) {
     auto *completion = static_cast<martlet_completion *>(argument);
+    take_from_core(completion);
     completion->function(completion->context, completion->tag, *error == 0 ? 1 : 0);
 }
 
@@ -31,6 +32,7 @@ int martlet_execute_batch(void *call, const void *operations, size_t count, mart
     *closure = {};
     closure->function = completed;
     closure->argument = completion;
+    hand_to_core(completion);
     return static_cast<int>(grpc_call_start_batch_and_execute(
         static_cast<grpc_call *>(call), static_cast<const grpc_op *>(operations), count,
         reinterpret_cast<grpc_closure *>(closure)));

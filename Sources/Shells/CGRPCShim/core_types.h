@@ -17,3 +17,14 @@ struct CoreClosure {
     /// Debian's build uses five.
     uintptr_t others[12];
 };
+
+// The core orders the calls of an object across threads, but ThreadSanitizer cannot see its synchronization. These functions
+// mark where an object passes to the core, and where it comes back.
+#if __has_feature(thread_sanitizer)
+#include <sanitizer/tsan_interface.h>
+inline void hand_to_core(void *object) { __tsan_release(object); }
+inline void take_from_core(void *object) { __tsan_acquire(object); }
+#else
+inline void hand_to_core(void *) {}
+inline void take_from_core(void *) {}
+#endif

@@ -85,12 +85,28 @@ constexpr uintptr_t unavailable = 14 << 2;
 constexpr size_t chunk_length = 384 << 10;
 constexpr char transport_function[] = "_Z28grpc_create_chttp2_transportRKN9grpc_core11ChannelArgsEP13grpc_endpointb";
 
-martlet_endpoint *limited(grpc_endpoint *endpoint) { return static_cast<martlet_endpoint *>(endpoint); }
-
-/// Completes the core's read. The endpoint may have been destroyed when this function returns.
-void complete_read(martlet_endpoint *endpoint, uintptr_t status) {
-    endpoint->completion->function(endpoint->completion->argument, &status);
+/// Returns the endpoint in a call from the core.
+martlet_endpoint *limited(void *endpoint) {
+    take_from_core(endpoint);
+    return static_cast<martlet_endpoint *>(endpoint);
 }
+
+/// Returns the wrapped endpoint for a call, after which another thread may continue with this one.
+grpc_endpoint *leave(martlet_endpoint *endpoint) {
+    grpc_endpoint *inner = endpoint->inner;
+    hand_to_core(endpoint);
+    return inner;
+}
+
+/// Completes a read or write of the core. The endpoint may have been destroyed when this function returns.
+void complete(martlet_endpoint *endpoint, CoreClosure *completion, uintptr_t status) {
+    auto *function = completion->function;
+    void *argument = completion->argument;
+    hand_to_core(endpoint);
+    function(argument, &status);
+}
+
+void complete_read(martlet_endpoint *endpoint, uintptr_t status) { complete(endpoint, endpoint->completion, status); }
 
 /// Returns how many bytes of the input may be forwarded, or -1 if the connection must be closed.
 ptrdiff_t admitted_count(martlet_endpoint *endpoint, const grpc_slice_buffer *input) {
@@ -142,7 +158,7 @@ void forward_held(martlet_endpoint *endpoint) {
 }
 
 void input_arrived(void *argument, uintptr_t *error) {
-    auto *endpoint = static_cast<martlet_endpoint *>(argument);
+    martlet_endpoint *endpoint = limited(argument);
     if (*error != success) {
         finish(endpoint);
         return;
@@ -177,28 +193,30 @@ void read(
     endpoint->arrival = {};
     endpoint->arrival.function = input_arrived;
     endpoint->arrival.argument = endpoint;
-    endpoint->inner->functions->read(endpoint->inner, buffer, &endpoint->arrival, is_urgent, min_progress);
+    grpc_endpoint *inner = leave(endpoint);
+    inner->functions->read(inner, buffer, &endpoint->arrival, is_urgent, min_progress);
 }
 
 void chunk_written(void *argument, uintptr_t *error) {
-    auto *endpoint = static_cast<martlet_endpoint *>(argument);
+    martlet_endpoint *endpoint = limited(argument);
     auto &output = endpoint->output;
     grpc_slice_buffer_reset_and_unref(&output.chunk);
     bool is_complete = output.rest->length == 0;
     if (*error == success && !is_complete && endpoint->limiter->pause_output(endpoint->connection, endpoint)) return;
-    uintptr_t status = *error == success && is_complete ? success : unavailable;
-    output.completion->function(output.completion->argument, &status);
+    complete(endpoint, output.completion, *error == success && is_complete ? success : unavailable);
 }
 
 void write_chunk(void *argument) {
-    auto *endpoint = static_cast<martlet_endpoint *>(argument);
+    martlet_endpoint *endpoint = limited(argument);
     auto &output = endpoint->output;
     endpoint->write_count.fetch_add(1, std::memory_order_relaxed);
     grpc_slice_buffer_move_first(output.rest, std::min(chunk_length, output.rest->length), &output.chunk);
     output.written = {};
     output.written.function = chunk_written;
     output.written.argument = endpoint;
-    endpoint->inner->functions->write(endpoint->inner, &output.chunk, &output.written, nullptr, output.max_frame_size);
+    int max_frame_size = output.max_frame_size;
+    grpc_endpoint *inner = leave(endpoint);
+    inner->functions->write(inner, &output.chunk, &output.written, nullptr, max_frame_size);
 }
 
 void write(grpc_endpoint *self, grpc_slice_buffer *buffer, CoreClosure *completion, void *argument, int max_frame_size) {
@@ -206,7 +224,8 @@ void write(grpc_endpoint *self, grpc_slice_buffer *buffer, CoreClosure *completi
     // An argument requests timestamps for the whole write.
     if (buffer->length <= chunk_length || argument) {
         endpoint->write_count.fetch_add(1, std::memory_order_relaxed);
-        endpoint->inner->functions->write(endpoint->inner, buffer, completion, argument, max_frame_size);
+        grpc_endpoint *inner = leave(endpoint);
+        inner->functions->write(inner, buffer, completion, argument, max_frame_size);
         return;
     }
     endpoint->output.rest = buffer;
@@ -226,7 +245,7 @@ void destroy(grpc_endpoint *self) {
 
 template <auto Function, typename... Arguments>
 auto forward(grpc_endpoint *self, Arguments... arguments) {
-    grpc_endpoint *inner = limited(self)->inner;
+    grpc_endpoint *inner = leave(limited(self));
     return (inner->functions->*Function)(inner, arguments...);
 }
 
@@ -268,6 +287,7 @@ grpc_endpoint *limit(
         limiter->context, inner->functions->get_descriptor(inner), client_certificates(arguments).c_str());
     grpc_slice_buffer_init(&endpoint->held);
     grpc_slice_buffer_init(&endpoint->output.chunk);
+    hand_to_core(endpoint);
     return endpoint;
 }
 
