@@ -7,7 +7,7 @@ package import Primitives
 /// ```
 /// file     block ... empty block
 /// block    length u32, CRC-32C of all contents so far u32 (big-endian), contents
-/// first    "Martlet key index 1\n", compacted revision, `storeState`
+/// first    "Martlet key index 2\n", compacted revision, `storeState`
 /// others   leaf ...
 /// leaf     number of keys, length of each key, the keys, entry of each key
 /// entry    create revision, version, number of earlier changes, all changes (oldest first)
@@ -20,7 +20,7 @@ package struct IndexFile: Sendable {
     /// A `Store.committedState` in which the database has exactly the records of the index; empty if none is known.
     package var storeState: Bytes = []
 
-    private static let magic = Bytes(text: "Martlet key index 1\n")
+    private static let magic = Bytes(text: "Martlet key index 2\n")
     private static let blockByteCount = 1 << 20
     private static let headerByteCount = 8
 
