@@ -17,11 +17,14 @@ import Testing
         #expect(Set((0..<100).map(keys.key)).count == 100)
     }
 
-    @Test func sequentialPutsWriteEveryKey() throws {
-        var script = PutScript(keys: keys, isSequential: true, entropy: SeededEntropy(seed: 1))
+    @Test(arguments: [1, 2, 3]) func sequentialPutsWriteEveryKey(connectionCount: Int) throws {
+        var scripts = (0..<connectionCount).map {
+            PutScript(
+                keys: keys, isSequential: true, entropy: SeededEntropy(seed: 1), connection: $0, of: connectionCount)
+        }
         var seen: Set<Bytes> = []
-        for _ in 0..<100 {
-            let request = try PutRequest(decoding: script.next(client: 0).message)
+        for number in 0..<100 {
+            let request = try PutRequest(decoding: scripts[number % connectionCount].next(client: 0).message)
             #expect(request.value.count == 64)
             seen.insert(request.key)
         }

@@ -7,9 +7,12 @@ package struct PutScript: LoadScript {
     private let keys: KeySpace
     private let isSequential: Bool
     private var entropy: SeededEntropy
-    private var number = 0
+    private var number: Int
+    private let step: Int
 
-    package init(keys: KeySpace, isSequential: Bool, entropy: SeededEntropy) {
+    /// - Parameter connection: Consecutive keys are divided among all connections.
+    package init(keys: KeySpace, isSequential: Bool, entropy: SeededEntropy, connection: Int = 0, of count: Int = 1) {
+        (number, step) = (connection % keys.keyCount, count)
         self.keys = keys
         self.isSequential = isSequential
         self.entropy = entropy
@@ -19,7 +22,7 @@ package struct PutScript: LoadScript {
         var request = PutRequest()
         request.key = isSequential ? keys.key(number) : keys.randomKey(&entropy)
         request.value = keys.value(&entropy)
-        number = (number + 1) % keys.keyCount
+        number = (number + step) % keys.keyCount
         return LoadCall(kind: "put", path: EtcdPath.put, message: request)
     }
 }

@@ -15,7 +15,8 @@ struct Put: ParsableCommand {
         try LoadSession("put", options).measure { run, _ in
             run.run { connection, _ in
                 PutScript(
-                    keys: options.keySpace, isSequential: isSequential, entropy: options.entropy(of: connection))
+                    keys: options.keySpace, isSequential: isSequential, entropy: options.entropy(of: connection),
+                    connection: connection, of: options.connections)
             }
         }
     }
