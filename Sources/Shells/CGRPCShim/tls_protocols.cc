@@ -1,4 +1,5 @@
 #include <dlfcn.h>
+#include <openssl/ssl.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -63,6 +64,14 @@ int tsi_create_ssl_server_handshaker_factory_with_options(
     limited->newest_version = next_protocols.newest_version;
     if (!next_protocols.cipher_suites.empty()) limited->cipher_suites = next_protocols.cipher_suites.c_str();
     return original(limited, factory);
+}
+
+/// Replaces OpenSSL's function, so that idle connections of the core release their two buffers of 17 KiB.
+extern "C" SSL_CTX *SSL_CTX_new(const SSL_METHOD *method) {
+    static const auto original = reinterpret_cast<decltype(&SSL_CTX_new)>(dlsym(RTLD_NEXT, "SSL_CTX_new"));
+    SSL_CTX *context = original(method);
+    if (context) SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);
+    return context;
 }
 
 int martlet_limits_tls_protocols(void) {
