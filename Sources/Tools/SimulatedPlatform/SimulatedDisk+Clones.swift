@@ -64,6 +64,10 @@ extension SimulatedDisk {
         var files: [Int: FileNode] = [:]
         var directories: [Int: DirectoryNode] = [:]
         var waiting = [DiskNode.directory(root)] + pendingEntries.map(\.node)
+        // A directory whose removal is durable can still have pending changes.
+        for entry in pendingEntries.compactMap(\.removed) + pendingEntries.compactMap(\.added) {
+            waiting.append(.directory(entry.directory))
+        }
         while let node = waiting.popLast() {
             switch node {
             case .file(let file): files[file.number] = file
