@@ -15,18 +15,18 @@ import Testing
         "Lease/LeaseTimeToLive", "Lease/LeaseLeases", "Cluster/MemberAdd", "Cluster/MemberRemove",
         "Cluster/MemberUpdate", "Cluster/MemberList",
         "Cluster/MemberPromote", "Maintenance/Alarm", "Maintenance/Status", "Maintenance/Hash", "Maintenance/HashKV",
-        "/martletpb.Statistics/Prefixes",
         "Maintenance/MoveLeader", "Maintenance/Downgrade", "Maintenance/Defragment", "Auth/AuthStatus",
         "Auth/AuthEnable", "Auth/AuthDisable", "Auth/Authenticate", "Auth/UserAdd", "Auth/UserGet", "Auth/UserList",
         "Auth/UserDelete", "Auth/UserChangePassword", "Auth/UserGrantRole", "Auth/UserRevokeRole", "Auth/RoleAdd",
         "Auth/RoleGet", "Auth/RoleList", "Auth/RoleDelete", "Auth/RoleGrantPermission", "Auth/RoleRevokePermission",
     ]
 
-    /// The methods of the lock and election services. Each is called on a new server, because with an empty name, a
+    /// The methods of the other services. Each is called on a new server, because with an empty name, a
     /// lock and a campaign would block each other.
-    private static let lockPaths = [
+    private static let otherPaths = [
         "/v3lockpb.Lock/Lock", "/v3lockpb.Lock/Unlock", "/v3electionpb.Election/Campaign",
         "/v3electionpb.Election/Proclaim", "/v3electionpb.Election/Leader", "/v3electionpb.Election/Resign",
+        "/martletpb.Statistics/Prefixes",
     ]
 
     /// The errors for an empty request; methods without an entry succeed.
@@ -49,8 +49,8 @@ import Testing
 
     @Test func everyMethodRespondsToAnEmptyRequest() throws {
         let unary = EtcdMethod.registrations.filter { $0.kind == .unary }
-        #expect(Set(unary.map(\.path)) == Set(Self.paths.map { "/etcdserverpb.\($0)" } + Self.lockPaths))
-        for paths in [Self.paths] + Self.lockPaths.map({ [$0] }) {
+        #expect(Set(unary.map(\.path)) == Set(Self.paths.map { "/etcdserverpb.\($0)" } + Self.otherPaths))
+        for paths in [Self.paths] + Self.otherPaths.map({ [$0] }) {
             try TestMember.with(.gRPC) { member in
                 for path in paths {
                     switch try member.call(path) {
@@ -65,7 +65,7 @@ import Testing
     @Test func everyMethodRejectsAMalformedMessage() throws {
         try TestMember.with { member in
             let before = member.node.raft.log.lastIndex
-            for path in Self.paths + Self.lockPaths {
+            for path in Self.paths + Self.otherPaths {
                 guard case .failure(let error) = try member.call(path, [0xff]) else {
                     Issue.record("\(path) accepted a malformed message")
                     continue

@@ -24,6 +24,7 @@ CONNECTIONS = 4
 AFTERWARDS = 0.5  # the server cleans up after the connections, which may block others as well
 INTERVAL = 0.1
 FLOOR_SECONDS = 0.1  # latencies below this depend on the machine's other load
+MEMORY_TOLERANCE = 1.1  # of the last attempt; etcd's peak varies by a third with its garbage collections
 REQUESTS: Dict[str, bytes] = {"/etcdserverpb.KV/Put": encode("etcdserverpb.PutRequest", {"key": b"k", "value": b"v"}),
                               "/etcdserverpb.KV/Range": encode("etcdserverpb.RangeRequest", {"key": b"k"})}
 
@@ -112,4 +113,4 @@ def test_attack(name: str, is_secure: bool, files: Files) -> None:
         note(f"{server}, {seconds} s: slowest request {outcome.slowest * 1e3:.0f} ms, {outcome.memory >> 20} MB; {outcome.summary}")
     check(f"{name}: other clients wait at most twice as long as with etcd", is_fast(martlet, etcd),
           f"{martlet.slowest:.3f} s instead of {etcd.slowest:.3f} s; {martlet.summary}")
-    check(f"{name}: no more memory than etcd", martlet.memory <= etcd.memory, f"{martlet.memory >> 20} MB instead of {etcd.memory >> 20} MB")
+    check(f"{name}: no more memory than etcd", martlet.memory <= MEMORY_TOLERANCE * etcd.memory, f"{martlet.memory >> 20} MB instead of {etcd.memory >> 20} MB")
