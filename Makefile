@@ -10,7 +10,7 @@ HOURS ?= 1
 FIRST ?= $(shell date +%s)0000
 KINDS ?= cluster,member,raft,overload
 
-.PHONY: run release deb test unit simulator simulation compatibility docs-test check fix fuzz races sim soak bench fresh clean dependencies test-dependencies
+.PHONY: run release deb test unit unit-build simulator simulation compatibility docs-test check fix fuzz races sim soak bench fresh oracles clean dependencies test-dependencies
 
 run: release ## start one member on 127.0.0.1:2379 with its data in ./default.etcd
 	$(RELEASE)
@@ -19,13 +19,19 @@ release: dependencies
 	$(BUILD) martlet
 	$(BUILD) martletutl
 
-test: check unit simulation compatibility
+# An optimized build uses little more than one core, so the builds, checks and downloads run together. The tests then have the machine to themselves.
+test: test-dependencies
+	$(SWIFT) package resolve
+	$(MAKE) --jobs check oracles simulator release unit-build
+	$(MAKE) --jobs=1 unit simulation compatibility
 
 check: test-dependencies
 	Scripts/check
 
-unit: test-dependencies ## a test that hangs fails after 20 minutes
+unit-build: test-dependencies
 	$(SWIFT) build --build-tests --quiet
+
+unit: unit-build ## a test that hangs fails after 20 minutes
 	timeout --verbose 20m $(SWIFT) test --skip-build --quiet
 
 simulator: dependencies ## build the simulator, which also checks the recorded histories of the cluster tests
@@ -34,22 +40,19 @@ simulator: dependencies ## build the simulator, which also checks the recorded h
 simulation: simulator release test-dependencies ## run the simulations of `make test`
 	Scripts/test-simulation
 
-compatibility: release simulator test-dependencies
-	Scripts/fetch-oracles
+compatibility: release simulator oracles
 	Scripts/test-compatibility
 
-docs-test: release test-dependencies ## run the commands in the documentation; a part of `make test`
-	Scripts/fetch-oracles
+docs-test: release oracles ## run the commands in the documentation; a part of `make test`
 	Scripts/test-compatibility test_documentation.py test_migration.py
 
 deb: release ## build a Debian package in .build/package
 	@Scripts/install-dependencies package
 	Scripts/build-package
 
-bench: dependencies test-dependencies ## compare the performance of Martlet and a real etcd; BENCH contains arguments for Scripts/bench
+bench: dependencies oracles ## compare the performance of Martlet and a real etcd; BENCH contains arguments for Scripts/bench
 	$(BUILD) martlet
 	$(BUILD) martlet-bench
-	Scripts/fetch-oracles
 	Scripts/bench $(BENCH)
 
 sim: simulator ## simulate new seeds for HOURS hours (1); KINDS and FIRST select other runs (docs/simulation.md)
@@ -57,16 +60,13 @@ sim: simulator ## simulate new seeds for HOURS hours (1); KINDS and FIRST select
 
 SECONDS_OF_SOAK ?= 600
 SOAK ?= --seconds $(SECONDS_OF_SOAK)
-soak: release simulator test-dependencies ## run a load like that of Kubernetes for ten minutes; SOAK="clusters 10" tests clusters instead
-	Scripts/fetch-oracles
+soak: release simulator oracles ## run a load like that of Kubernetes for ten minutes; SOAK="clusters 10" tests clusters instead
 	Scripts/soak $(SOAK)
 
-races: test-dependencies ## run tests with several gRPC front ends under ThreadSanitizer
-	Scripts/fetch-oracles
+races: oracles ## run tests with several gRPC front ends under ThreadSanitizer
 	Scripts/test-races
 
-fresh: test-dependencies ## test `make run` in a minimal Debian installation with Swift, for half an hour
-	Scripts/fetch-oracles
+fresh: oracles ## test `make run` in a minimal Debian installation with Swift, for half an hour
 	Scripts/fresh-machine
 
 fix: test-dependencies
@@ -75,6 +75,9 @@ fix: test-dependencies
 
 fuzz: test-dependencies
 	Fuzz/run
+
+oracles: test-dependencies
+	Scripts/fetch-oracles
 
 clean:
 	$(SWIFT) package clean
