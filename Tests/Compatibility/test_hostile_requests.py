@@ -76,16 +76,30 @@ def test_cancelled_requests_without_a_quorum(path):
             check("small requests are still served", not client.rejection("KV/Range", key=b"k", serializable=True))
 
 
-def test_small_transactions_without_a_quorum():
-    """A message of less than 1 KiB, which takes 20 KB when it is decoded."""
-    request = encode("etcdserverpb.TxnRequest", {"compare": [{"key": b"k"}] * 10, "success": [{"request_range": {"key": b"k"}}] * 128})
-    with Cluster(["martlet"] * 2, Settings(election=1000)) as cluster:
+WAITING_READS = {
+    "KV/Range": ("RangeRequest", {"key": bytes(1_400_000)}),
+    "KV/Txn": ("TxnRequest", {"success": [{"request_range": {"key": bytes(1_400_000)}}]}),
+    "KV/RangeStream": ("RangeRequest", {"key": bytes(1_400_000)}),
+    "Auth/Authenticate": ("AuthenticateRequest", {"name": bytes(1_400_000)}),
+    "Auth/UserGet": ("AuthUserGetRequest", {"name": bytes(1_400_000)}),
+}
+
+
+def test_cancelled_reads_beside_a_silent_leader():
+    """The follower still has a leader, so that only the cancellation releases a read before its timeout."""
+    with Cluster(["martlet"] * 2) as cluster:
         leader, follower = cluster.leader(), cluster.followers()[0]
+        follower.stop()
+        follower.extra += ["--election-timeout=50000", "--initial-election-tick-advance=false"]
+        follower.start()
         leader.kill()
-        wait_until(lambda: follower.metric("etcd_server_has_leader") == 0)
         with follower.client() as client:
-            calls = [client.channel.unary_unary("/etcdserverpb.KV/Txn").future(request, timeout=30) for _ in range(4000)]
-            check("the decoded size counts towards the limit", any(call.details() == "etcdserver: no leader" for call in reversed(calls)))
+            for method, (kind, fields) in WAITING_READS.items():
+                before, request = follower.memory("VmHWM"), encode(f"etcdserverpb.{kind}", fields)
+                codes = {client.unary(f"/etcdserverpb.{method}", request, 0.03)[0] for _ in range(80)}
+                growth = follower.memory("VmHWM") - before >> 20
+                check(f"{method}: 112 MB of cancelled requests need less than 50 MB", growth < 50, f"{growth} MB, {codes}")
+        check("the follower has not noticed the loss of its leader", follower.metric("etcd_server_has_leader") == 1)
 
 
 @pytest.mark.parametrize("field", [b"\x0a\x00", b"\x12\x00"], ids=["a name", "a message"])

@@ -43,6 +43,18 @@ import Testing
         #expect(try follower.rangeResponse(to: read).count == 1)
     }
 
+    @Test func cancelledReadsAreDropped() throws {
+        let cluster = try TestCluster.ready()
+        defer { cluster.close() }
+        let follower = try cluster.followers()[0]
+        // The first read requests a read index, and the others wait for the next one.
+        let reads = (0..<3).map { _ in follower.range("a") }
+        for read in reads.prefix(2) { follower.node.reads.cancel(read) }
+        follower.pump()
+        cluster.settle()
+        #expect(reads.map(follower.hasResponse) == [false, false, true])
+    }
+
     @Test func aLostReadIndexRequestIsRetried() throws {
         let cluster = try TestCluster.ready()
         defer { cluster.close() }

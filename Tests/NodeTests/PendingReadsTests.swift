@@ -45,6 +45,12 @@ import Testing
         #expect(take(&reads, at: 1 << 61) == [])
     }
 
+    @Test func aReadIsRemovedWhileItWaitsForItsEntries() {
+        var reads = acknowledged(5, 9)
+        reads.remove([second])
+        #expect(take(&reads, at: 9) == [first] && reads.isEmpty)
+    }
+
     @Test func readsWithTheSameIndexStartTogether() {
         var reads = acknowledged(5, 5)
         #expect(take(&reads, at: 7) == [first, second])

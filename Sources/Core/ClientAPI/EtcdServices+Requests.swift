@@ -114,11 +114,8 @@ extension EtcdServices {
         guard node.quota.admits(cost: QuotaCost.of(request), token) else { return }
         try RequestChecks.check(request, maxTxnOperations: settings.maxTxnOperationCount)
         // An operation can take fifty times as much memory as on the wire.
-        let decodedByteCount = request.structureByteCount
-        guard node.hasLeader || admitWithoutLeader(CallID(token), byteCount: decodedByteCount) else { throw .noLeader }
-        guard try admit(.txn, message, reading: decodedByteCount + estimatedByteCount(of: request), token) else {
-            return
-        }
+        let byteCount = request.structureByteCount + estimatedByteCount(of: request)
+        guard try admit(.txn, message, reading: byteCount, token) else { return }
         if RequestChecks.isReadOnly(request) {
             node.reads.readOnlyTxn(
                 request, isSerializable: RequestChecks.isSerializable(request), from: sender(token), token)

@@ -102,7 +102,7 @@ package final class EtcdServices: CallHandler {
     }
 
     /// Counts the memory of a call that arrives while there is no leader, and returns whether the call is served.
-    func admitWithoutLeader(_ call: CallID, byteCount: Int) -> Bool {
+    private func admitWithoutLeader(_ call: CallID, byteCount: Int) -> Bool {
         !responder.requiresLeader(call) && leaderless.admit(byteCount: byteCount, now: node.now)
     }
 
@@ -232,6 +232,7 @@ package final class EtcdServices: CallHandler {
         earlyMessages.remove(call)
         stream(call)?.ended(call)
         locks.cancel(RequestToken(call))
+        if case .failure = outcome { node.reads.cancel(RequestToken(call)) }
         node.longRanges.cancel(RequestToken(call))
         node.users.release(RequestToken(call))
         admission.end(call)

@@ -1,7 +1,7 @@
 /// Limits the requests that a member accepts while it has no leader.
 ///
-/// Such a request waits in the node until its timeout, even after its client has cancelled it, when `Admission` no longer
-/// counts it. The limit therefore applies to the requests of each period of this length.
+/// Such a request can wait in the node until its timeout, and `Admission` counts only some methods. The limit therefore
+/// applies to the requests of each period of this length.
 struct LeaderlessRequests {
     /// Total size of the requests of one period in bytes, above which only small ones are accepted.
     static let maxByteCount = 32 << 20

@@ -9,7 +9,15 @@ struct PendingReads {
     enum Read {
         /// The most frequent read. It needs no closure.
         case range(RangeRequest, Sender, RequestToken)
-        case other((Result<Void, Failure>) -> Void)
+        /// Any other read, with its client's request; nil for a read that cannot be cancelled.
+        case other(RequestToken?, (Result<Void, Failure>) -> Void)
+
+        var token: RequestToken? {
+            switch self {
+            case .range(_, _, let token): token
+            case .other(let token, _): token
+            }
+        }
     }
 
     /// The reason why a read cannot take place.
@@ -53,9 +61,11 @@ struct PendingReads {
     /// Whether reads have arrived and no request is pending.
     var needsReadIndex: Bool { contexts.isEmpty && !arrived.isEmpty }
 
+    var isEmpty: Bool { arrived.isEmpty && requested.isEmpty && indexed.isEmpty }
+
     /// Time of the next retry or timeout.
     var nextDeadline: UInt64 {
-        if arrived.isEmpty, requested.isEmpty, indexed.isEmpty { return .max }
+        if isEmpty { return .max }
         var deadline = min(arrived.first?.deadline ?? .max, requested.first?.deadline ?? .max)
         for group in indexed { deadline = min(deadline, group.reads.first?.deadline ?? .max) }
         return isReadIndexRequested ? min(deadline, nextRetry) : deadline
@@ -105,9 +115,18 @@ struct PendingReads {
         return ready
     }
 
+    /// Removes the reads of these requests, in time proportional to the number of all reads.
+    mutating func remove(_ tokens: Set<RequestToken>) {
+        let isRemoved = { (waiting: Waiting) in waiting.read.token.map(tokens.contains) ?? false }
+        arrived.removeAll(where: isRemoved)
+        requested.removeAll(where: isRemoved)
+        for group in indexed.indices { indexed[group].reads.removeAll(where: isRemoved) }
+        indexed.removeAll { $0.reads.isEmpty }
+    }
+
     /// Removes and returns the reads that have timed out.
     mutating func takeExpired(now: UInt64) -> [Read] {
-        if arrived.isEmpty, requested.isEmpty, indexed.isEmpty, contexts.isEmpty { return [] }
+        if isEmpty, contexts.isEmpty { return [] }
         var expired = Self.takeExpired(&arrived, now) + Self.takeExpired(&requested, now)
         for group in indexed.indices { expired += Self.takeExpired(&indexed[group].reads, now) }
         indexed.removeAll { $0.reads.isEmpty }

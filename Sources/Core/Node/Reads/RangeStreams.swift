@@ -82,7 +82,7 @@ package final class RangeStreams: Component {
         if request.serializable {
             start(request, from: sender, token)
         } else {
-            reads.afterCommittedEntries(deadline: state.requestDeadline) { [unowned self] result in
+            reads.afterCommittedEntries(for: token, deadline: state.requestDeadline) { [unowned self] result in
                 switch result {
                 case .success: start(request, from: sender, token)
                 case .failure(let failure): state.reject(token, failure.etcdError)

@@ -13,6 +13,8 @@ package final class Reads: Component {
     private let state: NodeState
     private let leadership: Leadership
     private var pending = PendingReads()
+    /// Requests that were cancelled in this round of the loop. One pass over `pending` removes all of them.
+    private var cancelled: Set<RequestToken> = []
     private let longRanges: LongRanges
 
     init(_ state: NodeState, leadership: Leadership, longRanges: LongRanges) {
@@ -53,6 +55,14 @@ package final class Reads: Component {
         }
     }
 
+    /// Drops a request that waits for its read index, without a response. Unknown requests are ignored.
+    ///
+    /// The limits on requests in progress no longer count a cancelled request. While the leader does not respond or this member
+    /// is behind, such requests could therefore fill the memory.
+    package func cancel(_ token: RequestToken) {
+        if !pending.isEmpty { cancelled.insert(token) }
+    }
+
     /// Computes the hash of the keys at a revision; 0 is the current one.
     package func hashKV(revision: Int64, _ token: RequestToken) {
         do throws(MVCCError) {
@@ -80,17 +90,20 @@ package final class Reads: Component {
     /// Calls a closure once this member has applied all entries that are committed now, or has failed to. It has then
     /// also confirmed that it was the leader, if it is.
     ///
-    /// - Parameter deadline: In nanoseconds of the monotonic clock.
+    /// - Parameters:
+    ///   - token: The request whose cancellation drops the closure; nil if the closure must always be called.
+    ///   - deadline: In nanoseconds of the monotonic clock.
     func afterCommittedEntries(
-        deadline: UInt64, completion: @escaping (Result<Void, PendingReads.Failure>) -> Void
+        for token: RequestToken? = nil, deadline: UInt64,
+        completion: @escaping (Result<Void, PendingReads.Failure>) -> Void
     ) {
-        add(.other(completion), deadline: deadline)
+        add(.other(token, completion), deadline: deadline)
     }
 
     /// Calls a closure once this member has applied all entries that are committed now. If this fails, the client
     /// receives an error instead.
     func afterCommittedEntries(respondingTo token: RequestToken, _ read: @escaping () -> Void) {
-        afterCommittedEntries(deadline: state.requestDeadline) { [unowned self] result in
+        afterCommittedEntries(for: token, deadline: state.requestDeadline) { [unowned self] result in
             switch result {
             case .success: read()
             case .failure(let failure): state.reject(token, failure.etcdError)
@@ -114,7 +127,7 @@ package final class Reads: Component {
         for read in pending.takeReady(appliedIndex: state.raft.log.appliedIndex) {
             switch read {
             case .range(let request, let sender, let token): start(request, from: sender, token)
-            case .other(let completion): completion(.success(()))
+            case .other(_, let completion): completion(.success(()))
             }
         }
     }
@@ -171,13 +184,16 @@ package final class Reads: Component {
     private func fail(_ read: PendingReads.Read, _ failure: PendingReads.Failure) {
         switch read {
         case .range(_, _, let token): state.reject(token, failure.etcdError)
-        case .other(let completion): completion(.failure(failure))
+        case .other(_, let completion): completion(.failure(failure))
         }
     }
 
     // MARK: Reading
 
-    func step() { startReads() }
+    func step() {
+        if !cancelled.isEmpty { pending.remove(exchange(&cancelled, with: [])) }
+        startReads()
+    }
 
     /// Reads the first slice of a range, which completes most ranges. Jobs read the rest.
     private func start(_ request: RangeRequest, from sender: Sender, _ token: RequestToken) {

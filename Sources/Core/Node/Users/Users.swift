@@ -76,7 +76,7 @@ package final class Users: Component {
     }
 
     private func read(_ operation: RaftOperation, from sender: Sender, _ token: RequestToken, deadline: UInt64) {
-        reads.afterCommittedEntries(deadline: deadline) { [unowned self] result in
+        reads.afterCommittedEntries(for: token, deadline: deadline) { [unowned self] result in
             switch result {
             case .success: state.respond(token, response(to: operation, from: sender))
             case .failure(.leaderChanged): read(operation, from: sender, token, deadline: deadline)
