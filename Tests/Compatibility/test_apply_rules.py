@@ -8,7 +8,7 @@ from support.certificates import Authority
 from support.checks import check
 from support.cluster import Cluster, Loopback, Settings
 from support.messages import SCHEMA, decode, encode, put_varint
-from support.servers import RELEASES, SERVER, Server, etcd_program, flags_like, is_since
+from support.servers import RELEASES, SERVER, Server, etcd_program, flags_like, is_since, wait_until
 
 NO_SPACE, DENIED = "etcdserver: mvcc: database space exceeded", "etcdserver: permission denied"
 NESTED_PUTS_COUNT = "3.5.33, 3.6.14, 3.7.1"
@@ -119,6 +119,19 @@ def test_two_alarms(release):
         check("a put is rejected", NO_SPACE in ours.rejection("KV/Put", key=b"k"))
         with cluster.members[1].client() as etcd:
             check("etcd has not executed it", not etcd.call("KV/Range", key=b"k").get("kvs"))
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_expiry_under_two_alarms(release):
+    with Cluster(["martlet", release]) as cluster, cluster.members[0].client() as ours, cluster.members[1].client() as etcd:
+        cluster.move_leader(cluster.members[0])
+        ours.call("Lease/LeaseGrant", ID=7, TTL=2)
+        for kind in (2, 1):
+            ours.call("Maintenance/Alarm", action=1, memberID=1, alarm=kind)
+        check("etcd does not revoke the lease", not wait_until(lambda: not etcd.call("Lease/LeaseLeases").get("leases"), 4))
+        for kind in (2, 1):
+            ours.call("Maintenance/Alarm", action=2, memberID=1, alarm=kind)
+        check("it expires on both members afterwards", wait_until(lambda: not any(c.call("Lease/LeaseLeases").get("leases") for c in (ours, etcd)), 20))
 
 
 def test_permissions_for_empty_ranges(members):

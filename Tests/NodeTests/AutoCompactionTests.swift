@@ -43,6 +43,26 @@ import Testing
         #expect(member.logJobs.isEmpty && member.node.mvcc.compactedRevision == 45)
     }
 
+    /// A member of etcd 3.5 can execute the entry in spite of the alarm.
+    @Test func proposesNothingUnderACorruptAlarm() throws {
+        var settings = TestMember.settings
+        settings.autoCompactionMode = .revision
+        settings.autoCompactionRetention = 10
+        let member = try TestMember.ready(settings: settings)
+        defer { member.close() }
+        put(29, member)
+        for action in [AlarmAction.activate, .deactivate] {
+            var request = AlarmRequest()
+            (request.action, request.alarm) = (action, .corrupt)
+            _ = member.propose(Proposal(.alarm, request))
+            member.settle()
+            member.advance(milliseconds: 5 * Self.minute)
+            #expect(member.logJobs.isEmpty == (action == .activate))
+            member.settle()
+        }
+        #expect(member.node.mvcc.compactedRevision == 20)
+    }
+
     @Test func keepsTheConfiguredPeriod() throws {
         var settings = TestMember.settings
         settings.autoCompactionRetention = 3_600_000_000_000

@@ -77,6 +77,7 @@ package final class Proposals: Component {
         _ proposal: Proposal, from sender: Sender = .user(AuthStore.root), completion: @escaping Completion
     ) {
         do throws(EtcdError) {
+            try checkAlarms(for: proposal)
             try propose(proposal, from: sender, waiter: .component(completion, patientInTerm: nil))
         } catch {
             completion(.failure(error))
@@ -99,11 +100,20 @@ package final class Proposals: Component {
             return completion(.failure(.notPrimary))
         }
         do throws(EtcdError) {
+            try checkAlarms(for: proposal)
             try propose(
                 proposal, from: .user(AuthStore.root),
                 waiter: .component(completion, patientInTerm: isPatient ? term : nil))
         } catch {
             completion(.failure(error))
+        }
+    }
+
+    /// Rejects a change of the member itself that an alarm forbids. A member of etcd 3.5 would execute it if another alarm
+    /// has changed since. `ClientProposals` does the same for clients.
+    private func checkAlarms(for proposal: Proposal) throws(EtcdError) {
+        if state.applier.alarms.hasCorrupt, proposal.field == .leaseRevoke || proposal.field == .compaction {
+            throw .corrupt
         }
     }
 
