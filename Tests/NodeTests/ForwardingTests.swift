@@ -32,6 +32,20 @@ import Testing
         }
     }
 
+    @Test func aStartReportsAnUndecodableEntry() throws {
+        let first = try TestMember.ready()
+        _ = first.propose(Proposal(.put, payload: [0xFF]))
+        first.settle()
+        let index = first.node.raft.log.appliedIndex
+        // The next batch records that the entry is committed.
+        first.put("a")
+        first.settle()
+        first.close()
+        let member = try TestMember(disk: first.crashed(.keepAll))
+        defer { member.close() }
+        #expect(member.events.contains(.entrySkipped(index, .malformedEntry("an undecodable request"))))
+    }
+
     @Test func aProposalWaitsForALeader() throws {
         let cluster = try TestCluster.ready()
         defer { cluster.close() }

@@ -35,6 +35,12 @@ package struct ApplyOutcome: Sendable {
         }
     }
 
+    /// Returns the reason why an entry with this outcome was skipped, although other members may have executed it; nil if it
+    /// was not.
+    package func reasonForSkipping(_ entry: RaftEntry) -> EtcdError? {
+        if entry.type == .normal, operation == nil, case .failure(let error) = result { error } else { nil }
+    }
+
     init(requestID: UInt64 = 0, result: Result<EncodedResponse, EtcdError> = .success(.empty)) {
         self.requestID = requestID
         self.result = result

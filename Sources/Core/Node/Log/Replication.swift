@@ -145,7 +145,7 @@ final class Replication: Component {
         }
         if outcome.forcesSnapshot { snapshotRecords.forcedIndex = LogIndex(entry.index) }
         if outcome.operation == .clusterVersionSet || outcome.operation == .oldPut { versions.stopIfOlderThanCluster() }
-        if entry.type == .normal, outcome.operation == nil, case .failure(let error) = outcome.result {
+        if let error = outcome.reasonForSkipping(entry) {
             state.emit(.event(.entrySkipped(LogIndex(entry.index), error)))
         }
         if case .failure(.noSpace) = outcome.result { quota.entryLackedSpace() }

@@ -83,10 +83,10 @@ struct NodeOpening {
         var notes = notes + addressSpaceNotes + truncationNotes(log)
         notes += try recoverMembership(log, applier)
         // Raft needs the configuration that results from all committed entries, so apply them first.
-        var forcedSnapshotIndex = try apply(log.committedEntries, to: applier)
+        var replay = Replay()
+        try replay.apply(log.committedEntries, to: applier)
         if settings.forcesNewCluster {
-            let forced = try forceNewCluster(&log, applier.cluster)
-            forcedSnapshotIndex = try apply(forced, to: applier) ?? forcedSnapshotIndex
+            try replay.apply(try forceNewCluster(&log, applier.cluster), to: applier)
             guard applier.cluster.isAlone(MemberID(log.metadata.nodeID)) else {
                 throw .inconsistent("the other members cannot be removed from the cluster")
             }
@@ -108,12 +108,13 @@ struct NodeOpening {
             settings: settings, memberID: memberID, clusterID: ClusterID(log.metadata.clusterID),
             etcdVersion: etcdVersion, raft: raft, applier: applier, requestIDs: requestIDs, now: now,
             unixNanoseconds: unixNanoseconds)
+        for event in replay.events { state.emit(.event(event)) }
         // The process may have ended before a required snapshot was recorded. The store can contain the entry although
         // no snapshot record covers it yet.
         let isForced = applier.cluster.isSchemaAhead && LogIndex(log.snapshot.index) < store.appliedIndex
         let node = Node(
             state, snapshotIndex: LogIndex(log.snapshot.index),
-            forcedSnapshotIndex: forcedSnapshotIndex ?? (isForced ? store.appliedIndex : nil), isNew: log.isNew)
+            forcedSnapshotIndex: replay.forcedSnapshotIndex ?? (isForced ? store.appliedIndex : nil), isNew: log.isNew)
         return Node.Opened(node: node, writer: log.writer, notes: notes)
     }
 
@@ -133,23 +134,6 @@ struct NodeOpening {
         ]
     }
 
-    /// Applies the entries that the store does not contain yet. Returns the index of the last entry that requires a
-    /// snapshot at once.
-    private func apply(
-        _ entries: ArraySlice<RaftEntry>, to applier: Applier
-    ) throws(NodeError) -> LogIndex? {
-        var forcedSnapshotIndex: LogIndex?
-        for entry in entries {
-            do throws(ApplyError) {
-                let outcome = try applier.apply(entry) { _ in false }
-                if outcome.forcesSnapshot { forcedSnapshotIndex = LogIndex(entry.index) }
-            } catch {
-                throw .apply(error)
-            }
-        }
-        return forcedSnapshotIndex
-    }
-
     /// Returns the etcd version that the member presents until it stops: the configured one, or else the one that
     /// matches the cluster.
     private func etcdVersion(beside cluster: Cluster) throws(NodeError) -> EtcdVersion {
@@ -159,5 +143,27 @@ struct NodeOpening {
             throw .olderThanCluster(server: version.release, cluster: cluster.version ?? version)
         }
         return version
+    }
+}
+
+/// The entries that a start applies, because the store does not contain them yet.
+private struct Replay {
+    /// Index of the last entry that requires a snapshot at once; nil if there is none.
+    private(set) var forcedSnapshotIndex: LogIndex?
+    /// Events to report once the member runs.
+    private(set) var events: [NodeEvent] = []
+
+    mutating func apply(_ entries: ArraySlice<RaftEntry>, to applier: Applier) throws(NodeError) {
+        for entry in entries {
+            do throws(ApplyError) {
+                let outcome = try applier.apply(entry) { _ in false }
+                if outcome.forcesSnapshot { forcedSnapshotIndex = LogIndex(entry.index) }
+                if let error = outcome.reasonForSkipping(entry) {
+                    events.append(.entrySkipped(LogIndex(entry.index), error))
+                }
+            } catch {
+                throw .apply(error)
+            }
+        }
     }
 }
