@@ -10,6 +10,7 @@ private let path = "/db"
 
 private final class NoLeases: LeaseAttachments {
     func exists(_ id: LeaseID) -> Bool { true }
+    func isAttached(key: Bytes, to lease: LeaseID) -> Bool { false }
     func attach(key: Bytes, to lease: LeaseID) {}
     func detach(key: Bytes, from lease: LeaseID) {}
 }

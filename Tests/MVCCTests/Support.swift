@@ -13,6 +13,7 @@ final class FakeLeases: LeaseAttachments {
     var keys: [Int64: Set<Bytes>] = [:]
 
     func exists(_ id: LeaseID) -> Bool { keys[id.rawValue] != nil }
+    func isAttached(key: Bytes, to lease: LeaseID) -> Bool { keys[lease.rawValue]?.contains(key) ?? false }
     func attach(key: Bytes, to lease: LeaseID) { keys[lease.rawValue]?.insert(key) }
     func detach(key: Bytes, from lease: LeaseID) { keys[lease.rawValue]?.remove(key) }
 }

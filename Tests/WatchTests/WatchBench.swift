@@ -10,6 +10,7 @@ import Store
 /// Leases for stores without any lease.
 final class NoLeases: LeaseAttachments {
     func exists(_ id: LeaseID) -> Bool { false }
+    func isAttached(key: Bytes, to lease: LeaseID) -> Bool { false }
     func attach(key: Bytes, to lease: LeaseID) {}
     func detach(key: Bytes, from lease: LeaseID) {}
 }

@@ -133,6 +133,14 @@ enum AttachedKeys: Equatable, Sendable {
         }
     }
 
+    func contains(_ key: Bytes) -> Bool {
+        switch self {
+        case .none: false
+        case .one(let only): only == key
+        case .several(let keys): keys.contains(key)
+        }
+    }
+
     mutating func remove(_ key: Bytes) {
         switch self {
         case .none: break

@@ -110,6 +110,10 @@ package final class Lessor {
 
     package func exists(_ id: LeaseID) -> Bool { table.index(of: id) != nil }
 
+    package func isAttached(key: Bytes, to lease: LeaseID) -> Bool {
+        table.index(of: lease).map { table[$0].keys.contains(key) } ?? false
+    }
+
     /// Attaches `key` to `lease`: the key is deleted when the lease expires or is revoked. Ignores a lease that does
     /// not exist, because a restored file may refer to one.
     package func attach(key: Bytes, to lease: LeaseID) {

@@ -97,7 +97,9 @@ extension MVCCStore {
         if let previous, needsPrevious || request.prevKv || previous.hasLease {
             if needsPrevious { try reverify(previous) }
             previousRecord = try record(previous)
-            previousFields = try Self.parse(previousRecord)
+            let fields = try Self.parse(previousRecord)
+            try verify(lease: fields.lease, of: request.key, previous, leases)
+            previousFields = fields
         }
         if needsPrevious, previous == nil { throw .etcd(.keyNotFound) }
 
@@ -173,12 +175,22 @@ extension MVCCStore {
         } else if newest.hasLease {
             lease = try fields(newest).lease
         }
+        try verify(lease: lease, of: key, newest, leases)
         var tombstone = KeyValue()
         tombstone.key = key
         write(
             tombstone.encoded(), of: key, createRevision: 0, version: 0, isTombstone: true, hasLease: false,
             in: &transaction)
         if lease != 0 { leases.detach(key: key, from: LeaseID(lease)) }
+    }
+
+    /// Verifies the lease that was read from a key's record. With a damaged lease, the key would remain attached to its real
+    /// lease, and be deleted with it. Only an unexpected lease costs the checksums.
+    private func verify(
+        lease: Int64, of key: Bytes, _ newest: KeyChange, _ leases: some LeaseAttachments
+    ) throws(MVCCError) {
+        let isExpected = newest.hasLease ? leases.isAttached(key: key, to: LeaseID(lease)) : lease == 0
+        if !isExpected { try reverify(newest) }
     }
 
     private func write(

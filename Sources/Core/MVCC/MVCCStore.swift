@@ -144,6 +144,7 @@ package struct MVCCCounts: Equatable, Sendable {
 /// The interface between the keys and the leases.
 package protocol LeaseAttachments: AnyObject {
     func exists(_ id: LeaseID) -> Bool
+    func isAttached(key: Bytes, to lease: LeaseID) -> Bool
     /// Attaches `key` to `lease`: the key is deleted when the lease expires or is revoked. Ignores a lease that does
     /// not exist, because a restored file may refer to one.
     func attach(key: Bytes, to lease: LeaseID)
