@@ -239,6 +239,8 @@ import Testing
                 Note("unrecognized environment variable", ["environment-variable": "MARTLET_NAME=m"])))
         let file = try ProgramConfiguration(ConfigurationFile.read("martlet: {backup-dir: /b}").flags)
         #expect(file.server.node.backups?.directory == "/b")
+        let unknown = Note("unrecognized key in the configuration file", ["key": "martlet"])
+        #expect(try ConfigurationFile.read("martlet: 1").notes == [unknown])
     }
 
     @Test func variablesWithInvalidURLsAreNamed() {

@@ -75,10 +75,13 @@ struct ConfigurationFile {
                 entries[path] = (value, type)
                 continue
             }
-            guard case .mapping(let section) = value else {
-                throw Self.mismatch(value.typeName, path: path, in: type, expected: sectionType)
+            switch value {
+            case .mapping(let section):
+                try readSection(section, prefix: path + ".", type: String(sectionType.split(separator: ".").last ?? ""))
+            // For etcd, this key is unknown and can have any value.
+            case _ where path == "martlet": entries[path] = (value, type)
+            default: throw Self.mismatch(value.typeName, path: path, in: type, expected: sectionType)
             }
-            try readSection(section, prefix: path + ".", type: String(sectionType.split(separator: ".").last ?? ""))
         }
     }
 
