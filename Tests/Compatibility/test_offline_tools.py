@@ -150,6 +150,23 @@ def test_restored(snapshot: str, tool: str, program: str, count: int) -> None:  
         cluster.close()
 
 
+def test_parent_components_in_directories(snapshot: str, tmp_path) -> None:  # pylint: disable=redefined-outer-name
+    """etcd removes `..` from the text of a path, whereas the system follows the link before it."""
+    (tmp_path / "volume" / "inner").mkdir(parents=True)
+    (tmp_path / "link").symlink_to(tmp_path / "volume" / "inner")
+    (tmp_path / "data").mkdir()
+    data = f"{tmp_path}/link/../data"
+    with Server(ETCD, data=data) as server, server.client() as client:
+        client.call("KV/Put", key=b"k")
+    with Server(data=data) as server, server.client() as client:
+        check("Martlet finds the data of etcd", client.call("KV/Range", key=b"k").get("kvs"))
+    data, flags = f"{tmp_path}/restored", ["--wal-dir", f"{tmp_path}/restored/member/../wal"]
+    code, _, error = run(TOOLS["martletutl"], "snapshot", "restore", snapshot, "--data-dir", data, *flags)
+    assert code == 0, error
+    with Server(flags=flags, data=data) as server, server.client() as client:
+        check("the restored keys exist", client.call("KV/Range", key=b"\0", range_end=b"\0", count_only=True)["count"] == live_keys(snapshot))
+
+
 @pytest.mark.parametrize("tool", ["etcdutl", "martletutl"])
 def test_restored_without_wal_dir(snapshot: str, tool: str, tmp_path) -> None:  # pylint: disable=redefined-outer-name
     """As in etcd, the flags of the server then determine the cluster. A log that is lost later is not replaced."""

@@ -29,12 +29,13 @@ struct ProgramConfiguration {
         locksMemory = flags.boolean("memory-mlock")
         let name = flags.text("name")
         let directory = flags.text("data-dir")
-        server = ServerConfiguration(dataDirectory: (directory.isEmpty ? "\(name).etcd" : directory).absolutePath)
+        server = ServerConfiguration(
+            dataDirectory: (directory.isEmpty ? "\(name).etcd" : directory).memberDirectoryPath)
         server.name = name
         server.features = features
         // All other values mean `basic` (etcd v3.6 `server/etcdserver/api/v3rpc/grpc.go`).
         server.grpc.measuresHandling = flags.text("metrics") == "extensive"
-        server.node.walDirectory = flags.text("wal-dir").isEmpty ? nil : flags.text("wal-dir").absolutePath
+        server.node.walDirectory = flags.text("wal-dir").isEmpty ? nil : flags.text("wal-dir").memberDirectoryPath
         server.node.ignoresV2Data = flags.words("v2-deprecation").contains(FlagTable.skipV2Check)
         if name == "default" {
             self.notes.append(

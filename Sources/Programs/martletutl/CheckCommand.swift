@@ -35,11 +35,12 @@ struct CheckCommand: ParsableCommand {
             stop(Self.helpMessage())
         }
         do throws(RecoveryError) {
-            let files = MemberFiles(dataDirectory: directory[0].absolutePath, walDirectory: walDir?.absolutePath)
+            let files = MemberFiles(
+                dataDirectory: directory[0].memberDirectoryPath, walDirectory: walDir?.memberDirectoryPath)
             let check = try DirectoryCheck(disk: RealDisk(), files: files)
             defer { check.close() }
             var reports = [check.report]
-            if let repair { reports.append(try DirectoryRepair(of: check, to: repair.absolutePath).run()) }
+            if let repair { reports.append(try DirectoryRepair(of: check, to: repair.memberDirectoryPath).run()) }
             write(reports)
             if reports.last?.errorCount != 0 { Glibc.exit(1) }
         } catch {

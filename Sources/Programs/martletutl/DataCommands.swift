@@ -19,7 +19,7 @@ struct DefragCommand: ParsableCommand {
 
     func run() throws {
         let dataDirectory = try CommandFailure.required(["data-dir": dataDir])[0]
-        let path = NodeSettings(dataDirectory: dataDirectory.absolutePath).storePath
+        let path = NodeSettings(dataDirectory: dataDirectory.memberDirectoryPath).storePath
         let start = RealClock().monotonicNanoseconds()
         var before: BackendFile.Sizes = (0, 0)
         do throws(OfflineError) {
@@ -106,7 +106,7 @@ struct MigrateCommand: ParsableCommand {
 
     func run() throws {
         let values = try CommandFailure.required(["data-dir": dataDir, "target-version": targetVersion])
-        var migration = SchemaMigration(dataDirectory: values[0].absolutePath, target: try target(values[1]))
+        var migration = SchemaMigration(dataDirectory: values[0].memberDirectoryPath, target: try target(values[1]))
         migration.isForced = force
         let version: ConsoleLog.Fields = ["storage-version": values[1]]
         switch try migration.run(on: RealDisk()) {

@@ -28,8 +28,8 @@ struct NewMemberOptions: ParsableArguments {
 
     func restore(of snapshotPath: String) throws -> SnapshotRestore {
         var restore = SnapshotRestore(
-            snapshotPath: snapshotPath, dataDirectory: dataDirectory.absolutePath, members: try members())
-        restore.logDirectory = walDir.isEmpty ? nil : walDir.absolutePath
+            snapshotPath: snapshotPath, dataDirectory: dataDirectory.memberDirectoryPath, members: try members())
+        restore.logDirectory = walDir.isEmpty ? nil : walDir.memberDirectoryPath
         restore.name = name
         restore.clusterToken = initialClusterToken
         return restore

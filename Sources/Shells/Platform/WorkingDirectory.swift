@@ -16,4 +16,14 @@ extension String {
         let path = hasPrefix("/") ? self : "\(WorkingDirectory.path)/\(self)"
         return "/" + path.split(separator: "/").filter { $0 != "." }.joined(separator: "/")
     }
+
+    /// `absolutePath` for a data or log directory, in which `..` removes the previous component even if that is a link.
+    /// etcd finds its files in the same way (Go's `filepath.Join`).
+    package var memberDirectoryPath: String {
+        var components: [Substring] = []
+        for component in absolutePath.split(separator: "/") {
+            if component == ".." { _ = components.popLast() } else { components.append(component) }
+        }
+        return "/" + components.joined(separator: "/")
+    }
 }
