@@ -21,6 +21,16 @@ import Testing
         try fixture.expectStored()
     }
 
+    /// etcd 3.7 keeps such a field of a request as an unknown one, and stores it.
+    @Test func storedUsersAndRolesCanHaveFieldsWithAnotherWireType() throws {
+        // The name "a", and the name's field again as a number.
+        let record: Bytes = [0x0A, 1, 0x61, 0x08, 1]
+        fixture.store.put(.authUsers, key: [0x61], value: record)
+        fixture.store.put(.authRoles, key: [0x61], value: record)
+        let restarted = try AuthStore(store: fixture.store, tokenSigner: nil)
+        #expect(restarted.user([0x61])?.name == [0x61] && restarted.role([0x61])?.name == [0x61])
+    }
+
     @Test func authenticationIsEnabledAndDisabled() throws {
         try fixture.expectRejected(.rootUserNotExist) { try auth.enable() }
         try fixture.addUser("root")

@@ -136,7 +136,9 @@ def test_variables_of_libraries(binary, tmp_path):
     variables = {"SSL_CERT_FILE": ours.certificate, "SSL_CERT_DIR": f"{tmp_path}/missing:{tmp_path}/trusted", "GRPC_POLL_STRATEGY": "epollex",
                  "GRPC_SSL_CIPHER_SUITES": "unknown"}
     server = Server(binary, ["--cert-file", pair[0], "--key-file", pair[1], "--client-cert-auth"], credentials=credentials(ours.certificate, *pair))
-    server.command[:0] = ["env", *(f"{name}={value}" for name, value in variables.items())]
+    # The two variables together exclude the distribution's bundle.
+    as_bundle = f'mount --bind {other.certificate} /etc/ssl/certs/ca-certificates.crt && exec "$@"'
+    server.command[:0] = ["unshare", "--mount", "sh", "-c", as_bundle, "sh", "env", *(f"{name}={value}" for name, value in variables.items())]
     with server:
         for authority in (listed, other):
             with Client(server.endpoint, credentials(ours.certificate, *authority.issue(f"client-{authority.name}"))) as client:

@@ -21,11 +21,19 @@ private func checkFlatTxn(of bytes: Bytes) {
             if case .txn(let nested) = operation.request { chosen(nested) } else { [operation] }
         }
     }
+    func parts(_ txn: TxnRequest) -> [Bytes] {
+        txn.compare.map { [0] + $0.encoded() }
+            + (txn.success + txn.failure).flatMap { operation in
+                if case .txn(let nested) = operation.request { parts(nested) } else { [[1] + operation.encoded()] }
+            }
+    }
+    func sortedParts(_ txn: TxnRequest?) -> [Bytes]? { txn.map { parts($0).sorted { $0.precedes($1) } } }
     for entry in [bytes, ProposalEncoder.entry(field: 6, payload: bytes, header: RequestHeader())] {
         let flat = try? FlatTxn.decode(entry: entry)
         guard var expected = try? InternalRaftRequest(decoding: entry) else { continue }
         let operations = expected.txn.map(chosen) ?? []
         assertAlways(flat?.txn.chosenOperations(where: succeeds).success == operations, "the operations are the same")
+        assertAlways(sortedParts(flat?.request.txn) == sortedParts(expected.txn), "the checks see every part")
         if expected.txn != nil { expected.txn = flat?.request.txn ?? TxnRequest() }
         assertAlways(flat?.request == expected, "the other fields are the same")
     }
