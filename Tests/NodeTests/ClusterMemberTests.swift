@@ -185,6 +185,41 @@ import Testing
         send(cluster, member) { node, token in node.members.promote(id, userToken: Bytes(text: "abc.7"), token) }
     }
 
+    @Test func aLaggingFollowerAcceptsAChangeThatDependsOnThePreviousOne() throws {
+        let cluster = try steadyCluster()
+        let follower = try cluster.followers()[0]
+        cluster.isolate(follower)
+        let id = try learner(cluster)
+        cluster.heal()
+        let removal = send(cluster, follower) { $0.members.remove(id, $1) }
+        cluster.advance(milliseconds: 700)
+        _ = try #require(try follower.reply(to: removal)?.get())
+        #expect(cluster.up.allSatisfy { $0.node.applier.cluster.isRemoved(id) })
+    }
+
+    /// Older releases of etcd take the role from an update, and would make the new voter a learner again.
+    @Test func anUpdateAtALaggingFollowerContainsTheCurrentRole() throws {
+        let cluster = try steadyCluster()
+        let id = try learner(cluster)
+        try cluster.join(id, name: "m4")
+        cluster.advance(milliseconds: 500)
+        let leader = try cluster.theLeader()
+        let follower = try #require(try cluster.followers().first { $0.node.memberID != id })
+        cluster.isolate(follower)
+        let promotion = promote(cluster, id, through: leader)
+        cluster.settle()
+        _ = try #require(try leader.reply(to: promotion)?.get())
+        cluster.heal()
+        var proposed: [Bytes] = []
+        cluster.onSend = { if $0.type == .prop { proposed += $0.entries.compactMap(\.data) } }
+        let urls = [Bytes(text: "http://10.0.0.9:2380")]
+        let update = send(cluster, follower) { $0.members.update(id, peerURLs: urls, $1) }
+        cluster.advance(milliseconds: 700)
+        _ = try #require(try follower.reply(to: update)?.get())
+        let expected = MemberChange.update(id, peerURLs: urls, isLearner: false).confChange.context
+        #expect(try proposed.map { try ConfChange(decoding: $0).context } == [expected])
+    }
+
     @Test func aLearnerIsPromotedOnceItIsInSync() throws {
         let cluster = try steadyCluster()
         try put(cluster, 100)

@@ -88,7 +88,8 @@ package final class Node {
         users = Users(
             state, proposals: proposals, reads: reads, leadership: leadership,
             tokenForms: TokenForms(state, peers: peers, peerRequests: peerRequests))
-        members = MemberChanges(state, peers: peers, leadership: leadership, leaderRequests: leaderRequests)
+        members = MemberChanges(
+            state, peers: peers, leadership: leadership, leaderRequests: leaderRequests, reads: reads)
         versions = ClusterVersions(
             state, proposals: proposals, reads: reads, peerRequests: peerRequests, snapshotRecords: snapshotRecords)
         let publication = Publication(state, proposals: proposals, versions: versions)

@@ -19,12 +19,15 @@ package final class MemberChanges: Component {
         var deadline: UInt64
         /// The client's token, which etcd's leader requires for a promotion.
         var userToken: Bytes?
+        /// Whether this member has applied the entries that were committed when the change arrived.
+        var hasCaughtUp = false
     }
 
     private let state: NodeState
     private let peers: Peers
     private let leadership: Leadership
     private let leaderRequests: LeaderRequests
+    private let reads: Reads
     /// In the order of their deadlines.
     private var waiting: Deque<Waiter> = []
     /// The change in the log, with its request ID; nil if there is none, or if its client has timed out.
@@ -35,11 +38,12 @@ package final class MemberChanges: Component {
     /// Time for which a member must have been connected to count as healthy, in nanoseconds.
     private static let healthInterval: UInt64 = 5_000_000_000
 
-    init(_ state: NodeState, peers: Peers, leadership: Leadership, leaderRequests: LeaderRequests) {
+    init(_ state: NodeState, peers: Peers, leadership: Leadership, leaderRequests: LeaderRequests, reads: Reads) {
         self.state = state
         self.peers = peers
         self.leadership = leadership
         self.leaderRequests = leaderRequests
+        self.reads = reads
     }
 
     // MARK: Requests
@@ -84,17 +88,35 @@ package final class MemberChanges: Component {
         if !state.hasLeader {
             if case .promote(let id) = waiter.change { return forwardPromotion(of: id, waiter) }
             // Reject an invalid change at once, although a valid one would wait for a leader.
-            do throws(EtcdError) {
-                try state.applier.cluster.checkQuorum(
-                    for: waiter.change, isStrict: state.settings.isReconfigurationStrict, reach(for: waiter.change))
-            } catch {
-                return reject(waiter, error)
-            }
+            guard checkQuorum(for: waiter) else { return }
         }
-        // Only a promotion that was forwarded before can have an earlier deadline than others.
+        // Only a change that has already waited elsewhere can have an earlier deadline than others.
         let index = waiting.lastIndex { $0.deadline <= waiter.deadline }.map { $0 + 1 } ?? 0
         waiting.insert(waiter, at: index)
         step()
+    }
+
+    /// Returns whether the cluster would have a working quorum after a change. If not, rejects the change.
+    private func checkQuorum(for waiter: Waiter) -> Bool {
+        do throws(EtcdError) {
+            try state.applier.cluster.checkQuorum(
+                for: waiter.change, isStrict: state.settings.isReconfigurationStrict, reach(for: waiter.change))
+            return true
+        } catch {
+            reject(waiter, error)
+            return false
+        }
+    }
+
+    /// Queues a change again once this follower has applied all committed entries. The client may have completed the previous
+    /// change at another member, and both the checks and the entry depend on its result.
+    private func catchUp(for waiter: Waiter) {
+        guard checkQuorum(for: waiter) else { return }
+        reads.afterCommittedEntries(for: waiter.token, deadline: waiter.deadline) { [unowned self] result in
+            var waiter = waiter
+            if case .success = result { waiter.hasCaughtUp = true }
+            if case .failure(.timeout) = result { timeOut(waiter) } else { add(waiter) }
+        }
     }
 
     // MARK: Proposing
@@ -111,10 +133,11 @@ package final class MemberChanges: Component {
         }
         expired += waiting.filter { $0.deadline <= state.now }
         waiting.removeAll { $0.deadline <= state.now }
-        for waiter in expired {
-            let start = waiter.deadline - state.settings.requestTimeoutNanoseconds
-            reject(waiter, leadership.timeoutError(since: start))
-        }
+        expired.forEach(timeOut)
+    }
+
+    private func timeOut(_ waiter: Waiter) {
+        reject(waiter, leadership.timeoutError(since: waiter.deadline - state.settings.requestTimeoutNanoseconds))
     }
 
     /// Proposes waiting changes one at a time. Each is checked against the members that result from the previous one.
@@ -123,6 +146,10 @@ package final class MemberChanges: Component {
         while canPropose, let next = waiting.popFirst() {
             if case .promote(let id) = next.change, !state.isLeader {
                 forwardPromotion(of: id, next)
+                continue
+            }
+            guard state.isLeader || next.hasCaughtUp else {
+                catchUp(for: next)
                 continue
             }
             do throws(EtcdError) {
@@ -170,11 +197,12 @@ package final class MemberChanges: Component {
     ///
     /// - Returns: The request ID; nil if another change is pending or there is no leader.
     private func propose(_ memberChange: MemberChange) throws(EtcdError) -> UInt64? {
-        var change = memberChange.confChange
+        var current = memberChange
         // The role can have changed while the update waited.
-        if case .update(let id, let peerURLs, _) = memberChange, state.applier.cluster.member(id)?.isLearner == true {
-            change = MemberChange.update(id, peerURLs: peerURLs, isLearner: true).confChange
+        if case .update(let id, let peerURLs, _) = memberChange {
+            current = .update(id, peerURLs: peerURLs, isLearner: state.applier.cluster.member(id)?.isLearner == true)
         }
+        var change = current.confChange
         change.id = state.requestIDs.next()
         let data = change.encoded()
         guard data.count <= state.settings.maxRequestByteCount else { throw .requestTooLarge }
