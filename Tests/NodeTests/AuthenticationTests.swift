@@ -28,6 +28,31 @@ import Testing
         }
     }
 
+    @Test func aLaggingFollowerAddsAUserAfterAuthenticationIsDisabled() throws {
+        let cluster = try TestCluster.ready()
+        defer { cluster.close() }
+        for member in cluster.up {
+            try KnownBugTests.addUsers(to: member.node.applier.auth)
+            try member.node.applier.auth.enable()
+        }
+        let (leader, follower) = (try cluster.theLeader(), try cluster.followers()[0])
+        func addUser() -> Result<EncodedResponse, EtcdError>? {
+            var request = AuthUserAddRequest()
+            (request.name, request.options) = (Bytes(text: "new"), UserAddOptions())
+            request.options?.noPassword = true
+            let token = follower.token()
+            follower.node.users.add(request, from: .anonymous, token)
+            cluster.advance(milliseconds: 700)
+            return follower.reply(to: token)
+        }
+        #expect(addUser() == .failure(.userEmpty))
+        cluster.isolate(follower)
+        leader.node.proposals.propose(Proposal(.authDisable, AuthDisableRequest())) { _ in }
+        cluster.settle()
+        cluster.heal()
+        _ = try #require(addUser()).get()
+    }
+
     @Test func invalidTokensAreLoggedOncePerSecond() throws {
         try withAuthentication { member in
             func counts(after requestCount: Int) -> [Int] {

@@ -179,18 +179,33 @@ package final class Users: Component {
         completion: @escaping (Bytes?) -> Void
     ) {
         guard password?.count ?? 0 <= Self.maxPasswordByteCount else { return state.reject(token, .passwordTooLong) }
+        // Clients without permission must not occupy the hashing thread, nor reach the log (`ClientProposals`).
+        ifPermitted(operation, from: sender, token, isCurrent: state.isLeader) { [unowned self] in
+            guard let password else { return completion(nil) }
+            pending.insert(token)
+            run(.hash(cost: state.settings.passwordCost), password, token) { [unowned self] outcome in
+                guard case .hash(let hash?) = outcome else { return state.reject(token, .passwordNotHashable) }
+                completion(Base64.encode(hash))
+            }
+        }
+    }
+
+    /// Calls a closure if the sender has the permission for a change, and rejects the request otherwise.
+    ///
+    /// - Parameter isCurrent: False if this member may not have applied a new permission yet.
+    private func ifPermitted(
+        _ operation: RaftOperation, from sender: Sender, _ token: RequestToken, isCurrent: Bool,
+        _ body: @escaping () -> Void
+    ) {
         do throws(EtcdError) {
-            // Clients without permission must not occupy the hashing thread, nor reach the log (`ClientProposals`).
             try state.check(.operation(operation), at: .proposal, sender)
         } catch {
-            return state.reject(token, error)
+            if isCurrent { return state.reject(token, error) }
+            return reads.afterCommittedEntries(respondingTo: token) { [unowned self] in
+                ifPermitted(operation, from: sender, token, isCurrent: true, body)
+            }
         }
-        guard let password else { return completion(nil) }
-        pending.insert(token)
-        run(.hash(cost: state.settings.passwordCost), password, token) { [unowned self] outcome in
-            guard case .hash(let hash?) = outcome else { return state.reject(token, .passwordNotHashable) }
-            completion(Base64.encode(hash))
-        }
+        body()
     }
 
     private func run(
