@@ -184,6 +184,30 @@ def test_snapshot_of_a_killed_etcd(release: str) -> None:
         check("Martlet knows the change in the last entry", b"http://127.0.0.1:1" in urls, urls)
 
 
+def test_snapshot_of_a_killed_etcd_with_outdated_members() -> None:
+    """As above, but etcd 3.5.1 does not update the members in its file."""
+    with Cluster([OLDEST, OLDEST, "martlet"], Settings(election=1000, snapshot_count=100)) as cluster:
+        leader, other, ours = cluster.members
+        cluster.move_leader(leader)
+        cluster.call("Cluster/MemberUpdate", ID=other.id, peerURLs=[other.peer_url.encode(), other.peer_url.encode().replace(b"127.0.0.1", b"localhost")])
+        ours.stop()
+        cluster.fill(5300, b"k")
+        expected = cluster.call("Cluster/MemberList", linearizable=True)["members"]
+        cluster.call("KV/Put", key=b"last")
+        time.sleep(1)  # etcd commits its backend
+        for member in (other, leader):
+            member.kill()
+        for member in (leader, ours):
+            member.launch()
+        cluster.call("KV/Put", key=b"new")
+        for moment in ("the snapshot", "a restart"):
+            with ours.client() as client:
+                members = client.call("Cluster/MemberList")["members"]
+            check(f"Martlet has the current members after {moment}", ours.received_snapshot() and members == expected, members)
+            ours.stop()
+            ours.start()
+
+
 @pytest.mark.parametrize("release", [release for release in RELEASES if release != OLDEST])
 def test_update_of_a_learner(release: str) -> None:
     """Older releases take the role from the update. They would then reject the promotion, and count other voters than Martlet."""

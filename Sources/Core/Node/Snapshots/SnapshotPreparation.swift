@@ -38,15 +38,7 @@ package struct SnapshotPreparation: Sendable {
             do throws(NodeError) {
                 var contents = try check(store)
                 let applier = try opening.openApplier(store) { _ in }
-                // The entries that the message lacks can have changed the members.
-                let hasNewerMembers = contents.index > index && contents.confState.consists(of: applier.cluster.members)
-                let image = try membersInMessage(for: applier.cluster)
-                if hasNewerMembers {
-                    _ = applier.cluster.correctConfiguration(contents.confState)
-                } else {
-                    if let image { correctMembers(applier.cluster, image, &contents) }
-                    try correctConfiguration(applier.cluster, &contents)
-                }
+                try correctMembers(applier.cluster, &contents)
                 let opened = PreparedSnapshot.Opened(
                     applier: applier, record: SnapshotRecord(contents, disk: disk, settings: settings))
                 return PreparedSnapshot(preparation: advanced(to: contents), result: .success(opened))
@@ -71,23 +63,26 @@ package struct SnapshotPreparation: Sendable {
         return advanced
     }
 
-    /// Returns the members in the message if the leader runs etcd 3.5: that version does not keep the members in the file
-    /// up to date (`MembershipImage`).
-    private func membersInMessage(for cluster: Cluster) throws(NodeError) -> MembershipImage? {
-        guard cluster.storageVersion == nil, let snapshot = message.snapshot else { return nil }
-        return try MembershipImage(snapshot, settings)
-    }
-
-    private func correctMembers(_ cluster: Cluster, _ image: MembershipImage, _ contents: inout SnapshotContents) {
-        guard let membership = try? V2StoreMembership(decoding: message.snapshot?.data ?? []) else { return }
-        cluster.replace(by: image)
-        contents.membership = membership
-    }
-
-    /// Takes Raft's configuration from the message. After a restore, the file may still contain the configuration of
-    /// the old cluster (`Cluster.configuration(after:_:)`). Its members are always correct.
-    private func correctConfiguration(_ cluster: Cluster, _ contents: inout SnapshotContents) throws(NodeError) {
-        guard let state = message.snapshot?.metadata.confState, !contents.confState.hasSameMembers(as: state) else {
+    /// Corrects the file's members and configuration with those of the message.
+    ///
+    /// etcd 3.5 does not keep the members in the file up to date (`MembershipImage`). After a restore, the file of any release
+    /// may still contain the configuration of the old cluster (`Cluster.configuration(after:_:)`).
+    private func correctMembers(_ cluster: Cluster, _ contents: inout SnapshotContents) throws(NodeError) {
+        guard let snapshot = message.snapshot else { return }
+        // The entries that the message lacks can have changed the members.
+        let isAhead = contents.index > index
+        if cluster.storageVersion == nil, var image = try MembershipImage(snapshot, settings) {
+            if isAhead { image = cluster.advanced(image) }
+            guard image.confState.consists(of: image.members) || contents.confState.hasSameMembers(as: image.confState)
+            else { throw .inconsistent("the message has other members than its configuration") }
+            cluster.replace(by: image)
+            contents.membership = V2StoreMembership(
+                members: image.members, removed: image.removed, version: image.version)
+            contents.confState = image.confState
+            return
+        }
+        let state = snapshot.metadata.confState
+        if contents.confState.hasSameMembers(as: state) || isAhead && contents.confState.consists(of: cluster.members) {
             return
         }
         guard state.consists(of: cluster.members) else {

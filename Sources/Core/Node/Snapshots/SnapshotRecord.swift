@@ -88,16 +88,20 @@ extension SnapshotContents {
     /// (ordering rule 11).
     package init(_ view: StoreView) throws(StoreError) {
         let cluster = try ClusterRecords(view)
-        let members = cluster.members.map { member in
-            V2StoreMember(
-                id: member.id, peerURLs: member.peerURLs, isLearner: member.isLearner, name: member.name,
-                clientURLs: member.clientURLs)
-        }
         self.init(
             index: LogIndex(try view.number(.meta, key: MetaKey.consistentIndex)),
             term: Term(try view.number(.meta, key: MetaKey.term)), confState: cluster.confState,
-            membership: V2StoreMembership(
-                members: members, removed: cluster.removed.sorted(),
-                clusterVersion: cluster.version.map { Bytes(text: $0.description) }))
+            membership: V2StoreMembership(members: cluster.members, removed: cluster.removed, version: cluster.version))
+    }
+}
+
+extension V2StoreMembership {
+    init(members: [ClusterMember], removed: some Sequence<MemberID>, version: EtcdVersion?) {
+        self.init(
+            members: members.map { member in
+                V2StoreMember(
+                    id: member.id, peerURLs: member.peerURLs, isLearner: member.isLearner, name: member.name,
+                    clientURLs: member.clientURLs)
+            }, removed: removed.sorted(), clusterVersion: version.map { Bytes(text: $0.description) })
     }
 }
