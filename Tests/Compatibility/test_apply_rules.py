@@ -212,6 +212,11 @@ def test_names_that_are_not_utf8(members):
         check(f"{method} is rejected without an entry", error in text and after == before, f"'{text}', index {before} became {after}")
 
 
+def test_names_that_are_too_long(members):
+    for method, fields in (("RoleAdd", {}), ("UserAdd", {"password": b"p"})):
+        members.expect_rejection(method, "too long a name", 0, "root", "Auth/" + method, name=b"n" * 32_769, **fields)
+
+
 def test_version_37_requires_utf8():
     with Server(flags=["--etcd-version=3.7"]) as server, server.client() as client:
         assert "string field contains invalid UTF-8" in client.rejection("Auth/RoleAdd", name=b"\xff")

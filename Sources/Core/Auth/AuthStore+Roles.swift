@@ -6,7 +6,7 @@ extension AuthStore {
     package func addRole(_ name: Bytes) throws(EtcdError) {
         guard !name.isEmpty else { throw .roleEmpty }
         guard role(name) == nil else { throw .roleAlreadyExist }
-        guard name.count <= Self.maxNameByteCount else { throw .malformedEntry("a role with too long a name") }
+        try Self.checkLength(ofName: name, of: "role")
         var role = AuthRole()
         role.name = name
         put(role)

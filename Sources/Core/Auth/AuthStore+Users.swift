@@ -34,7 +34,7 @@ extension AuthStore {
     package func addUser(_ request: AuthUserAddRequest) throws(EtcdError) {
         guard !request.name.isEmpty else { throw .userEmpty }
         guard user(request.name) == nil else { throw .userAlreadyExist }
-        guard request.name.count <= Self.maxNameByteCount else { throw .malformedEntry("a user with too long a name") }
+        try Self.checkLength(ofName: request.name, of: "user")
         var user = AuthUser()
         user.name = request.name
         user.options = request.options ?? UserAddOptions()

@@ -29,7 +29,7 @@ package final class AuthStore {
     /// etcd's default of `--auth-token-ttl`.
     package static let defaultTokenLifetimeNanoseconds: UInt64 = 300_000_000_000
     /// Maximum length of a name in bytes: the maximum length of a key in bbolt.
-    static let maxNameByteCount = 32768
+    private static let maxNameByteCount = 32768
 
     /// - Parameters:
     ///   - tokenLifetimeNanoseconds: Time after which an unused simple token expires.
@@ -124,6 +124,13 @@ package final class AuthStore {
     package func user(_ name: Bytes) -> AuthUser? { users[name] }
 
     package func role(_ name: Bytes) -> AuthRole? { roles[name] }
+
+    /// Throws an error if a name cannot be stored. etcd crashes at an entry with such a name, and again at every start.
+    ///
+    /// - Parameter kind: "user" or "role".
+    package static func checkLength(ofName name: Bytes, of kind: String) throws(EtcdError) {
+        guard name.count <= maxNameByteCount else { throw .malformedEntry("a \(kind) with too long a name") }
+    }
 
     /// The names of all users, in the order of the bucket.
     package var userNames: [Bytes] { users.keys.sorted { $0.precedes($1) } }
