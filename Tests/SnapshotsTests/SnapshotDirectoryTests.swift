@@ -124,6 +124,14 @@ import Testing
         #expect(try SnapshotDirectory(disk: clones[clones.count - 1], path: path).snapshotNames().count == 2)
     }
 
+    @Test func aDirectoryIsNoLeftover() throws {
+        let disk = SimulatedDisk()
+        let directory = makeDirectory(disk)
+        disk.placeDirectory("\(path)/tmp")
+        try directory.removeLeftovers()
+        #expect(try disk.list(path) == ["tmp"])
+    }
+
     @Test func diskErrorsAreReportedAndTheCallCanBeRepeated() throws {
         for number in 1...20 {
             let disk = SimulatedDisk(seed: UInt64(number))

@@ -162,7 +162,10 @@ package struct SnapshotDirectory: Sendable {
     private func remove(_ names: [String]) throws(SnapshotError) {
         if names.isEmpty { return }
         try onDisk { () throws(DiskError) in
-            for name in names { try disk.remove("\(path)/\(name)") }
+            for name in names {
+                // A directory belongs to the operator, whatever its name.
+                do throws(DiskError) { try disk.remove("\(path)/\(name)") } catch  where error.kind == .isDirectory {}
+            }
             try disk.syncDirectory(path)
         }
     }
