@@ -2,7 +2,9 @@
 import contextlib
 import json
 import queue
+import signal
 import socket
+import struct
 import threading
 
 import grpc
@@ -40,6 +42,25 @@ def test_request_after_an_upgrade(server):
             response = connection.recv(12)
         with HTTPClient(server.endpoint) as client:
             check(f"a second request in the same write, with the fields {field!r}", response == expected and client.request("GET", "/version")[0] == 200, response)
+
+
+def test_reset_before_the_continue_response():
+    """The server is paused, so that it reads each request after the reset, and its first write fails."""
+    body = json.dumps({"create_request": {"key": b64(b"k")}})
+    request = f"POST /v3/watch HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode()
+    with Server() as server:
+        connections = [HTTPClient(server.endpoint) for _ in range(20)]
+        for connection in connections:
+            connection.request("GET", "/version")
+        server.process.send_signal(signal.SIGSTOP)
+        for connection in connections:
+            connection.connection.sock.sendall(request)
+            connection.connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            connection.close()
+        server.process.send_signal(signal.SIGCONT)
+        with HTTPClient(server.endpoint) as client:
+            client.request("POST", "/v3/kv/put", json.dumps({"key": b64(b"other")}))
+        check("no call remains", wait_until(lambda: server.metric("etcd_debugging_mvcc_watch_stream_total") == 0, 5))
 
 
 def test_waiting_stream_loses_its_leader():
@@ -190,6 +211,22 @@ def test_unread_pongs():
         wait_until(lambda: server.metric("etcd_debugging_mvcc_watcher_total") == 1, 120)
         growth = server.memory("VmHWM") - before >> 20
     check("32 MB of pings whose pongs are not read need less than 16 MB", growth < 16, f"{growth} MB")
+
+
+def test_unread_responses_to_pipelined_requests():
+    body = json.dumps({"key": b64(b"k")})
+    request = f"POST /v3/kv/range HTTP/1.1\r\nHost: a\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode()
+    with Server() as server, server.client() as client, socket.create_connection(("127.0.0.1", server.endpoint.split(":")[1]), 30) as connection:
+        client.call("KV/Put", key=b"k", value=bytes(1_000_000))
+        before = server.memory("VmHWM")
+        # The long header fields make the server's buffer for a read grow.
+        connection.sendall(b"GET /version HTTP/1.1\r\nHost: a\r\nX: %s\r\n\r\n" % (b"x" * 60_000) * 3 + request * 100
+                           + b"GET /version HTTP/1.0\r\n\r\n")
+        wait_until(lambda: server.metric("etcd_mvcc_range_total") >= 100, 3)
+        growth = server.memory("VmHWM") - before >> 20
+        check("133 MB of unread responses need less than 40 MB", growth < 40, f"{growth} MB")
+        count = connection.makefile("rb").read().count(b" 200 OK\r\n")
+        check("all responses follow when the client reads", count == 104, count)
 
 
 def test_fragments_between_pongs():

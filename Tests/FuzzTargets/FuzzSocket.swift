@@ -23,7 +23,10 @@ final class FuzzSocket: ChannelOutboundHandler {
     private var isInputClosing = false
     private var isInputClosed = false
     private var isOutputClosed = false
+    private var isReset = false
     private var isReadPending = false
+    /// Number of responses that have begun since the channel was last writable.
+    private var blockedResponseCount = 0
     private var unsentByteCount = 0
     private var promises: [EventLoopPromise<Void>] = []
 
@@ -39,7 +42,8 @@ final class FuzzSocket: ChannelOutboundHandler {
         traffic.byteCount += bytes.count
     }
 
-    func closeInput() { isInputClosing = true }
+    /// Ends the client's output. A second call resets the connection, which the server notices at its next flush.
+    func closeInput() { isReset = exchange(&isInputClosing, with: true) }
 
     /// Runs one turn of the event loop. Returns false if no data moved.
     func turn() -> Bool {
@@ -75,6 +79,7 @@ final class FuzzSocket: ChannelOutboundHandler {
 
     private func setWritable(_ isWritable: Bool) {
         channel.isWritable = isWritable
+        blockedResponseCount = 0
         channel.pipeline.fireChannelWritabilityChanged()
     }
 
@@ -90,11 +95,19 @@ final class FuzzSocket: ChannelOutboundHandler {
         unsentByteCount += byteCount
         assertAlways(
             unsentByteCount <= Self.maxUnsentByteCount, "the output for a client that does not read is limited")
+        if !channel.isWritable, case .byteBuffer(let buffer) = unwrapOutboundIn(data),
+            buffer.readableBytesView.starts(with: "HTTP/1.".utf8)
+        {
+            blockedResponseCount += 1
+            assertAlways(blockedResponseCount <= 2, "requests wait while their client does not read")
+        }
         if let promise { promises.append(promise) }
         if unsentByteCount > Self.highWaterByteCount, channel.isWritable { setWritable(false) }
     }
 
-    func flush(context: ChannelHandlerContext) { _ = transmit() }
+    func flush(context: ChannelHandlerContext) {
+        if isReset { channel.close(promise: nil) } else { _ = transmit() }
+    }
 
     func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
         guard mode == .all else {

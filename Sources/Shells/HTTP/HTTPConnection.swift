@@ -13,6 +13,7 @@ internal import Primitives
 ///    |    rejected,     | closed         | | response, connection closes
 ///    +------------------+----------------|-+--------> closing: output closed, input discarded until it ends
 ///                                        |
+///                                        +--> blocked: the client does not read the response; then idle
 ///                                        +--> streaming: a response that lasts as long as the connection
 ///                                        +--> upgrading: the handlers for WebSocket replace those for HTTP
 ///
@@ -22,7 +23,8 @@ internal import Primitives
 /// Used only on its event loop. `HTTPServerPipelineHandler`, the previous handler in the channel, holds back the next
 /// request until this one has its response, and stops reading the socket. Responses are always written in a separate
 /// turn of the event loop. If they were written within `channelRead`, a client with thousands of pipelined requests
-/// could cause a recursion of that depth. While a client does not read its responses, no more requests are read.
+/// could cause a recursion of that depth. While a client does not read its responses, no more requests are read or
+/// executed.
 package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     package typealias InboundIn = HTTPServerRequestPart
     package typealias OutboundIn = HTTPServerResponsePart
@@ -35,6 +37,8 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         case idle
         case reading(HTTPAction)
         case responding
+        /// The response is written, except for its end, which would release the next request.
+        case blocked
         case streaming(HTTPResponseStream, any HTTPBodyWriter)
         case exchanging(Exchange)
         case upgrading
@@ -92,12 +96,14 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         context.fireChannelActive()
     }
 
+    /// Ends the current request. A flush that fails calls this method at once, and decoded input can still follow.
     package func channelInactive(context: ChannelHandlerContext) {
         timer?.cancel()
         timer = nil
         self.context = nil
         releaseBody()
-        switch state {
+        switch exchange(&state, with: .closing) {
+        case .responding: state = .responding
         case .reading(.receive(let receiver)): receiver.cancel()
         case .streaming(let stream, let writer): writer.closed(stream)
         case .exchanging(let exchange): exchange.observer(.closed)
@@ -123,7 +129,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
             return
         }
         switch state {
-        case .idle, .reading, .streaming: context.close(promise: nil)
+        case .idle, .reading, .blocked, .streaming: context.close(promise: nil)
         case .upgrading: abort(context)
         case .responding: isLastRequest = true
         // Like Go's server, treats the end of the client's output as the end of the client.
@@ -167,8 +173,9 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     package func channelWritabilityChanged(context: ChannelHandlerContext) {
         readIfAllowed(context)
         switch state {
+        case .blocked: if context.channel.isWritable { endResponse(context) }
         case .streaming(let stream, let writer): if stream.isWritable { writer.becameWritable(stream) }
-        case .exchanging(let exchange): if exchange.isBlocked { reportAccepted(exchange, context) }
+        case .exchanging: reportAccepted(context)
         default: break
         }
         context.fireChannelWritabilityChanged()
@@ -305,7 +312,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
             let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
             let eventLoop = context.eventLoop
             let exchange = HTTPExchange(
-                content, peer: Self.peerAddress(of: context), hasVerifiedClient: context.hasVerifiedClient
+                content, peer: context.peerAddress, hasVerifiedClient: context.hasVerifiedClient
             ) { make in
                 eventLoop.execute { bound.value.send(make()) }
             }
@@ -356,16 +363,6 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
 
     // MARK: Exchanges
 
-    /// Returns the client's address in the format of the gRPC core.
-    static func peerAddress(of context: ChannelHandlerContext) -> String {
-        let port = context.remoteAddress?.port ?? 0
-        return switch context.remoteAddress {
-        case .v4(let address): "ipv4:\(address.host):\(port)"
-        case .v6(let address): "ipv6:[\(address.host)]:\(port)"
-        case .unixDomainSocket, nil: "unix:"
-        }
-    }
-
     private func send(_ part: HTTPExchange.Part) {
         guard let context, case .exchanging(var exchange) = state else { return }
         switch part {
@@ -381,18 +378,13 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
                 exchange.hasBegun = true
             }
             write(bytes, context)
-            context.flush()
             exchange.isBlocked = true
             state = .exchanging(exchange)
-            reportAccepted(exchange, context)
+            context.flush()
+            reportAccepted(context)
         case .end(let bytes):
             if !bytes.isEmpty { write(bytes, context) }
-            request = nil
-            state = isLastRequest ? .closing : .idle
-            waitStart = .now()
-            let closes = isLastRequest
-            context.writeAndFlush(wrapOutboundOut(.end(nil)), promise: nil)
-            if closes { closeOutput(context) }
+            endResponse(context)
         }
     }
 
@@ -401,9 +393,8 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     }
 
     /// Reports that the latest chunk was accepted, unless too much data is unsent.
-    private func reportAccepted(_ exchange: Exchange, _ context: ChannelHandlerContext) {
-        guard context.channel.isWritable else { return }
-        var exchange = exchange
+    private func reportAccepted(_ context: ChannelHandlerContext) {
+        guard context.channel.isWritable, case .exchanging(var exchange) = state, exchange.isBlocked else { return }
         exchange.isBlocked = false
         state = .exchanging(exchange)
         exchange.observer(.accepted)
@@ -424,14 +415,9 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         switch state {
         case .responding: break
         case .reading: isLastRequest = true
-        case .idle, .streaming, .exchanging, .upgrading, .closing: return
+        case .idle, .blocked, .streaming, .exchanging, .upgrading, .closing: return
         }
         if response.closesConnection { isLastRequest = true }
-        if !isLastRequest {
-            // Updates the state first, because the write can trigger the next request.
-            state = .idle
-            waitStart = .now()
-        }
         write(response, context)
     }
 
@@ -444,7 +430,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
             releaseBody()
             if case .receive(let receiver) = action { receiver.cancel() }
         // Another response is already pending or written.
-        case .responding, .streaming, .exchanging, .upgrading, .closing: return
+        case .responding, .blocked, .streaming, .exchanging, .upgrading, .closing: return
         }
         request = nil
         isLastRequest = true
@@ -452,9 +438,6 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     }
 
     private func write(_ response: HTTPResponse, _ context: ChannelHandlerContext) {
-        let (request, closes) = (request, isLastRequest)
-        self.request = nil
-        if closes { state = .closing }
         var response = response
         if response.allowsCompression, let request, Gzip.isAccepted(by: request.content.values(of: "Accept-Encoding")),
             let compressed = Gzip.compress(response.body)
@@ -462,11 +445,27 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
             response.fields.insert(HTTPField("Content-Encoding", "gzip"), at: 0)
             response.body = compressed
         }
-        context.write(wrapOutboundOut(.head(HTTPResponseHead(response, to: request, closes: closes))), promise: nil)
+        context.write(
+            wrapOutboundOut(.head(HTTPResponseHead(response, to: request, closes: isLastRequest))), promise: nil)
         if !response.body.isEmpty, request?.head.method != .HEAD {
             let body = context.channel.allocator.buffer(bytes: response.body)
             context.write(wrapOutboundOut(.body(.byteBuffer(body))), promise: nil)
         }
+        endResponse(context)
+    }
+
+    /// Ends the current response. If another request can follow, this waits until the client has read most of the output:
+    /// a single read from the socket can contain thousands of requests.
+    private func endResponse(_ context: ChannelHandlerContext) {
+        let closes = isLastRequest
+        request = nil
+        waitStart = .now()
+        guard closes || context.channel.isWritable else {
+            state = .blocked
+            return context.flush()
+        }
+        // Updates the state first, because the write can trigger the next request.
+        state = closes ? .closing : .idle
         context.writeAndFlush(wrapOutboundOut(.end(nil)), promise: nil)
         if closes { closeOutput(context) }
     }
@@ -490,6 +489,6 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         let head = HTTPResponseHead(
             HTTPResponse(200, fields: fields), to: request, closes: request.isHTTP10, hasLength: false)
         context.writeAndFlush(wrapOutboundOut(.head(head)), promise: nil)
-        writer.begin(stream)
+        if case .streaming = state { writer.begin(stream) }
     }
 }

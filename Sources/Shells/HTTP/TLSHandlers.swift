@@ -118,4 +118,14 @@ package final class TLSHandlers: Sendable {
 extension ChannelHandlerContext {
     /// Whether the client of a server's connection has presented a certificate. The handshake fails unless it is valid.
     var hasVerifiedClient: Bool { (try? pipeline.syncOperations.nioSSL_peerCertificate()) != nil }
+
+    /// The client's address in the format of the gRPC core.
+    var peerAddress: String {
+        let port = remoteAddress?.port ?? 0
+        return switch remoteAddress {
+        case .v4(let address): "ipv4:\(address.host):\(port)"
+        case .v6(let address): "ipv6:[\(address.host)]:\(port)"
+        case .unixDomainSocket, nil: "unix:"
+        }
+    }
 }

@@ -137,7 +137,7 @@ final class WebSocketConnection: ChannelInboundHandler {
             }
         }
         let exchange = HTTPExchange(
-            request, peer: HTTPConnection.peerAddress(of: context), hasVerifiedClient: context.hasVerifiedClient,
+            request, peer: context.peerAddress, hasVerifiedClient: context.hasVerifiedClient,
             requestMessage: action.isStream ? requestMessage : nil
         ) { make in eventLoop.execute { bound.value.send(make()) } }
         state = .exchanging(observer: action.open(exchange))
