@@ -14,7 +14,7 @@ import Testing
     private func acknowledged(_ indexes: UInt64...) -> PendingReads {
         var reads = PendingReads()
         for (token, index) in zip([first, second], indexes) {
-            reads.add(.range(RangeRequest(), .anonymous, token), deadline: 10)
+            reads.add(.range(RangeRequest(), .anonymous, token), for: token, deadline: 10)
             reads.requested(token.number, now: 0)
             reads.received(token.number, index: LogIndex(index))
         }
@@ -47,8 +47,8 @@ import Testing
 
     @Test func aReadIsRemovedWhileItWaitsForItsEntries() {
         var reads = acknowledged(5, 9)
-        reads.remove([second])
-        #expect(take(&reads, at: 9) == [first] && reads.isEmpty)
+        reads.cancel(second)
+        #expect(take(&reads, at: 9) == [first])
     }
 
     @Test func readsWithTheSameIndexStartTogether() {

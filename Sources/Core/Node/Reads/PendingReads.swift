@@ -9,15 +9,7 @@ struct PendingReads {
     enum Read {
         /// The most frequent read. It needs no closure.
         case range(RangeRequest, Sender, RequestToken)
-        /// Any other read, with its client's request; nil for a read that cannot be cancelled.
-        case other(RequestToken?, (Result<Void, Failure>) -> Void)
-
-        var token: RequestToken? {
-            switch self {
-            case .range(_, _, let token): token
-            case .other(let token, _): token
-            }
-        }
+        case other((Result<Void, Failure>) -> Void)
     }
 
     /// The reason why a read cannot take place.
@@ -34,11 +26,21 @@ struct PendingReads {
         }
     }
 
+    private enum Key: Hashable {
+        /// A request, which waits for one read at a time.
+        case request(RequestToken)
+        /// A read that cannot be cancelled, by its number.
+        case other(UInt64)
+    }
+
     private struct Waiting {
-        var read: Read
+        var key: Key
         var deadline: UInt64
     }
 
+    /// All reads. The queues below keep the key of a cancelled read until its turn.
+    private var reads: [Key: Read] = [:]
+    private var otherCount: UInt64 = 0
     /// Reads that arrived after the last request for a read index.
     private var arrived: [Waiting] = []
     /// Reads that wait for the requested read index.
@@ -61,22 +63,33 @@ struct PendingReads {
     /// Whether reads have arrived and no request is pending.
     var needsReadIndex: Bool { contexts.isEmpty && !arrived.isEmpty }
 
-    var isEmpty: Bool { arrived.isEmpty && requested.isEmpty && indexed.isEmpty }
-
     /// Time of the next retry or timeout.
     var nextDeadline: UInt64 {
-        if isEmpty { return .max }
+        if arrived.isEmpty, requested.isEmpty, indexed.isEmpty { return .max }
         var deadline = min(arrived.first?.deadline ?? .max, requested.first?.deadline ?? .max)
         for group in indexed { deadline = min(deadline, group.reads.first?.deadline ?? .max) }
         return isReadIndexRequested ? min(deadline, nextRetry) : deadline
     }
 
-    /// - Parameter deadline: Time at which the read fails, in nanoseconds of the monotonic clock.
-    mutating func add(_ read: Read, deadline: UInt64) {
+    /// - Parameters:
+    ///   - token: The request whose cancellation removes the read; nil if there is none.
+    ///   - deadline: Time at which the read fails, in nanoseconds of the monotonic clock.
+    mutating func add(_ read: Read, for token: RequestToken?, deadline: UInt64) {
+        if token == nil { otherCount += 1 }
+        let key = token.map(Key.request) ?? .other(otherCount)
+        reads[key] = read
         var index = arrived.count
         // Only a read that has already waited elsewhere can have an earlier deadline than the previous ones.
         while index > 0, arrived[index - 1].deadline > deadline { index -= 1 }
-        arrived.insert(Waiting(read: read, deadline: deadline), at: index)
+        arrived.insert(Waiting(key: key, deadline: deadline), at: index)
+    }
+
+    /// Removes the read of a request, if it has one.
+    mutating func cancel(_ token: RequestToken) { reads[.request(token)] = nil }
+
+    /// Removes and returns the reads that have not been cancelled.
+    private mutating func take(_ waiting: [Waiting]) -> [Read] {
+        waiting.compactMap { reads.removeValue(forKey: $0.key) }
     }
 
     /// Records a request for a read index: a new one for all arrived reads, or a retry.
@@ -102,43 +115,33 @@ struct PendingReads {
     /// Cancels the pending request for a read index after a change of the leader. Removes and returns its reads.
     mutating func takeRequested() -> [Read] {
         contexts.removeAll(keepingCapacity: true)
-        defer { requested = [] }
-        return requested.map(\.read)
+        return take(exchange(&requested, with: []))
     }
 
     /// Removes and returns the reads whose read index is applied.
     mutating func takeReady(appliedIndex: LogIndex) -> [Read] {
         var ready: [Read] = []
         while let group = indexed.firstIndex(where: { $0.index <= appliedIndex }) {
-            ready += indexed.remove(at: group).reads.map(\.read)
+            ready += take(indexed.remove(at: group).reads)
         }
         return ready
     }
 
-    /// Removes the reads of these requests, in time proportional to the number of all reads.
-    mutating func remove(_ tokens: Set<RequestToken>) {
-        let isRemoved = { (waiting: Waiting) in waiting.read.token.map(tokens.contains) ?? false }
-        arrived.removeAll(where: isRemoved)
-        requested.removeAll(where: isRemoved)
-        for group in indexed.indices { indexed[group].reads.removeAll(where: isRemoved) }
-        indexed.removeAll { $0.reads.isEmpty }
-    }
-
     /// Removes and returns the reads that have timed out.
     mutating func takeExpired(now: UInt64) -> [Read] {
-        if isEmpty, contexts.isEmpty { return [] }
+        if arrived.isEmpty, requested.isEmpty, indexed.isEmpty, contexts.isEmpty { return [] }
         var expired = Self.takeExpired(&arrived, now) + Self.takeExpired(&requested, now)
         for group in indexed.indices { expired += Self.takeExpired(&indexed[group].reads, now) }
         indexed.removeAll { $0.reads.isEmpty }
         if requested.isEmpty { contexts.removeAll(keepingCapacity: true) }
-        return expired
+        return take(expired)
     }
 
     /// - Parameter reads: Sorted by deadline.
-    private static func takeExpired(_ reads: inout [Waiting], _ now: UInt64) -> [Read] {
+    private static func takeExpired(_ reads: inout [Waiting], _ now: UInt64) -> [Waiting] {
         guard let first = reads.first, first.deadline <= now else { return [] }
         let count = reads.firstIndex { $0.deadline > now } ?? reads.count
         defer { reads.removeFirst(count) }
-        return reads[..<count].map(\.read)
+        return Array(reads[..<count])
     }
 }

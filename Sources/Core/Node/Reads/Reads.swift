@@ -13,8 +13,6 @@ package final class Reads: Component {
     private let state: NodeState
     private let leadership: Leadership
     private var pending = PendingReads()
-    /// Requests that were cancelled in this round of the loop. One pass over `pending` removes all of them.
-    private var cancelled: Set<RequestToken> = []
     private let longRanges: LongRanges
 
     init(_ state: NodeState, leadership: Leadership, longRanges: LongRanges) {
@@ -30,7 +28,7 @@ package final class Reads: Component {
         if request.serializable {
             start(request, from: sender, token)
         } else {
-            add(.range(request, sender, token))
+            add(.range(request, sender, token), for: token, deadline: state.requestDeadline)
         }
     }
 
@@ -59,9 +57,7 @@ package final class Reads: Component {
     ///
     /// The limits on requests in progress no longer count a cancelled request. While the leader does not respond or this member
     /// is behind, such requests could therefore fill the memory.
-    package func cancel(_ token: RequestToken) {
-        if !pending.isEmpty { cancelled.insert(token) }
-    }
+    package func cancel(_ token: RequestToken) { pending.cancel(token) }
 
     /// Computes the hash of the keys at a revision; 0 is the current one.
     package func hashKV(revision: Int64, _ token: RequestToken) {
@@ -97,7 +93,7 @@ package final class Reads: Component {
         for token: RequestToken? = nil, deadline: UInt64,
         completion: @escaping (Result<Void, PendingReads.Failure>) -> Void
     ) {
-        add(.other(token, completion), deadline: deadline)
+        add(.other(completion), for: token, deadline: deadline)
     }
 
     /// Calls a closure once this member has applied all entries that are committed now. If this fails, the client
@@ -111,12 +107,8 @@ package final class Reads: Component {
         }
     }
 
-    private func add(_ read: PendingReads.Read) {
-        add(read, deadline: state.requestDeadline)
-    }
-
-    private func add(_ read: PendingReads.Read, deadline: UInt64) {
-        pending.add(read, deadline: deadline)
+    private func add(_ read: PendingReads.Read, for token: RequestToken?, deadline: UInt64) {
+        pending.add(read, for: token, deadline: deadline)
         startReads()
     }
 
@@ -127,7 +119,7 @@ package final class Reads: Component {
         for read in pending.takeReady(appliedIndex: state.raft.log.appliedIndex) {
             switch read {
             case .range(let request, let sender, let token): start(request, from: sender, token)
-            case .other(_, let completion): completion(.success(()))
+            case .other(let completion): completion(.success(()))
             }
         }
     }
@@ -184,16 +176,13 @@ package final class Reads: Component {
     private func fail(_ read: PendingReads.Read, _ failure: PendingReads.Failure) {
         switch read {
         case .range(_, _, let token): state.reject(token, failure.etcdError)
-        case .other(_, let completion): completion(.failure(failure))
+        case .other(let completion): completion(.failure(failure))
         }
     }
 
     // MARK: Reading
 
-    func step() {
-        if !cancelled.isEmpty { pending.remove(exchange(&cancelled, with: [])) }
-        startReads()
-    }
+    func step() { startReads() }
 
     /// Reads the first slice of a range, which completes most ranges. Jobs read the rest.
     private func start(_ request: RangeRequest, from sender: Sender, _ token: RequestToken) {
