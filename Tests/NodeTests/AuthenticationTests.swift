@@ -48,6 +48,7 @@ import Testing
         #expect(addUser() == .failure(.userEmpty))
         cluster.isolate(follower)
         leader.node.proposals.propose(Proposal(.authDisable, AuthDisableRequest())) { _ in }
+        leader.pump()
         cluster.settle()
         cluster.heal()
         _ = try #require(addUser()).get()

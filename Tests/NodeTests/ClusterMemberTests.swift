@@ -188,9 +188,9 @@ import Testing
     @Test func aLaggingFollowerAcceptsAChangeThatDependsOnThePreviousOne() throws {
         let cluster = try steadyCluster()
         let follower = try cluster.followers()[0]
-        cluster.isolate(follower)
+        cluster.paused = [follower.node.memberID]
         let id = try learner(cluster)
-        cluster.heal()
+        cluster.paused = []
         let removal = send(cluster, follower) { $0.members.remove(id, $1) }
         cluster.advance(milliseconds: 700)
         _ = try #require(try follower.reply(to: removal)?.get())
