@@ -5,6 +5,7 @@ import Membership
 import Node
 import Primitives
 import Raft
+import Snapshots
 import Testing
 
 /// Snapshots whose file contains later entries than their message announces.
@@ -37,6 +38,38 @@ import Testing
         member.receive(snapshot)
         member.settle()
         #expect(member.rejections.isEmpty && member.node.applier.cluster.confState.learners.count == 1)
+    }
+
+    /// The members in a file of etcd 3.5 are unreliable, and its message lacks the last changes.
+    @Test(arguments: [true, false]) func memberChangesOfEtcd35ComeFromTheNextAppend(isSent: Bool) throws {
+        var settings = TestMember.settings
+        settings.etcdVersion = .etcd35
+        let member = try TestMember.ready(settings: settings)
+        defer { member.close() }
+        var append = RaftMessage()
+        var snapshot = try TestSnapshot(ahead: member, settings: settings) { future in
+            write(future)
+            future.node.members.add(peerURLs: [Bytes(text: "http://127.0.0.1:1")], isLearner: true, future.token())
+            future.pump()
+            if case .batch(let batch)? = future.logJobs.first { append.entries = batch.entries }
+            future.settle()
+        }.announced(earlierBy: 1)
+        let own = V2StoreMember(id: member.node.memberID, peerURLs: [Bytes(text: "http://moved:1")])
+        snapshot.message.snapshot?.data = V2StoreMembership(members: [own]).encoded()
+        snapshot.message.snapshot?.metadata.confState.learners = []
+        member.receive(snapshot)
+        member.settle()
+        #expect(member.installed.isEmpty && member.rejections.isEmpty)
+        let announcement = snapshot.message
+        (append.type, append.from, append.to) = (.app, announcement.from, announcement.to)
+        (append.term, append.index) = (announcement.term, snapshot.index.rawValue)
+        if isSent { member.node.receive(append) } else { member.advance(milliseconds: 2000) }
+        member.pump()
+        member.settle()
+        let urls = Set(member.node.applier.cluster.members.flatMap(\.peerURLs).map(\.text))
+        #expect((urls == ["http://moved:1", "http://127.0.0.1:1"]) == isSent)
+        #expect(member.node.raft.configuration.learners.count == (isSent ? 1 : 0))
+        #expect(member.rejections.count == (isSent ? 0 : 1) && !member.node.snapshotInstaller.isInstalling)
     }
 
     /// The second snapshot has the final name of the first one's file.

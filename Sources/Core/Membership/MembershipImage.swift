@@ -39,24 +39,18 @@ extension Cluster {
         setConfState(image.confState)
     }
 
-    /// Returns an image after further entries, which are unknown except that this store has applied them.
+    /// Returns whether the store contains something that a change after an image would explain. Outdated records can look the
+    /// same.
     ///
-    /// - Returns: The image unchanged if the store's configuration cannot follow from it. After a restore, the store has the
-    ///   configuration of the old cluster until the next change.
-    package func advanced(_ earlier: MembershipImage) -> MembershipImage {
-        let ids = (confState.voters + confState.learners).sorted().map { MemberID($0) }
-        let remaining = earlier.members.filter { ids.contains($0.id) }
-        guard earlier.members.allSatisfy({ ids.contains($0.id) || isRemoved($0.id) }) else { return earlier }
-        // A release that does not update the records also omits the client URLs of started members.
-        let isOutdated = remaining.contains { !$0.clientURLs.isEmpty && member($0.id)?.clientURLs ?? [] == [] }
-        let records = isOutdated ? remaining + members : members + remaining
-        var image = MembershipImage(version: version ?? earlier.version, confState: confState)
-        for id in ids {
-            guard var member = records.first(where: { $0.id == id }) else { return earlier }
-            member.isLearner = confState.learners.contains(id.rawValue)
-            image.members.append(member)
+    /// - Parameter owner: The member that has written both.
+    package func mayBeNewer(than image: MembershipImage, of owner: MemberID) -> Bool {
+        // A configuration without its owner is that of the cluster before a restore. Any change would have replaced it.
+        if confState.voters.contains(owner.rawValue), !confState.hasSameMembers(as: image.confState) { return true }
+        if version != nil, version != image.version { return true }
+        return image.members.contains { known in
+            guard let stored = member(known.id) else { return false }
+            return stored.peerURLs != known.peerURLs
+                || !stored.clientURLs.isEmpty && stored.clientURLs != known.clientURLs
         }
-        image.removed = Set(earlier.removed).union(removedMembers).filter { !ids.contains($0) }.sorted()
-        return image
     }
 }

@@ -59,7 +59,7 @@ final class Replication: Component {
     func receive(_ message: RaftMessage) {
         // Snapshots arrive with their file, through `SnapshotInstaller`. A snapshot message without a file is invalid.
         guard clock.isRunning, message.to == state.memberID.rawValue, message.type != .snap,
-            !installer.shouldIgnore(message), !state.applier.cluster.isRemoved(MemberID(message.from))
+            !state.applier.cluster.isRemoved(MemberID(message.from)), !installer.intercept(message)
         else { return }
         state.raft.step(message)
     }

@@ -21,6 +21,9 @@ package final class SnapshotInstaller: Component {
         case idle
         /// Another thread verifies and opens the file. Raft does not know the snapshot yet.
         case preparing(SnapshotPreparation)
+        /// The file is open, but its last entries can have changed the members (`lacksMemberChanges`). The leader's next append
+        /// may contain these entries. The deadline is in nanoseconds of the monotonic clock.
+        case awaitingEntries(SnapshotPreparation, PreparedSnapshot.Opened, deadline: UInt64)
         /// Raft has accepted the snapshot. Its log starts after it, and no entries are applied until the store is
         /// replaced.
         case accepted(PreparedSnapshot.Opened, path: String)
@@ -74,24 +77,34 @@ package final class SnapshotInstaller: Component {
     func prepared(_ prepared: PreparedSnapshot) {
         guard !state.isStopped else { return }
         guard case .preparing = stage else { unreachable("no snapshot is being prepared") }
-        stage = .idle
         let preparation = prepared.preparation
         switch prepared.result {
-        case .failure(let error):
-            discard(preparation)
-            state.emit(.event(.snapshotRejected("\(error)")))
-        case .success(let opened):
-            if opened.applier.mvcc.currentRevision < state.mvcc.currentRevision {
-                // In the same log, a later state never has a lower revision.
-                discard(preparation, opened)
-                state.emit(.event(.snapshotRejected("the revision would decrease")))
-            } else if isAccepted(preparation) {
-                stage = .accepted(opened, path: preparation.path)
-            } else {
-                reached(.nodeSnapshotNotNeeded)
-                discard(preparation, opened)
-            }
+        case .failure(let error): reject(preparation, nil, "\(error)")
+        // In the same log, a later state never has a lower revision.
+        case .success(let opened) where opened.applier.mvcc.currentRevision < state.mvcc.currentRevision:
+            reject(preparation, opened, "the revision would decrease")
+        case .success(let opened) where opened.lacksMemberChanges:
+            let deadline = state.now + 2 * state.settings.electionTimeoutNanoseconds
+            stage = .awaitingEntries(preparation, opened, deadline: deadline)
+        case .success(let opened): offer(preparation, opened)
         }
+    }
+
+    var nextDeadline: UInt64 { if case .awaitingEntries(_, _, let deadline) = stage { deadline } else { .max } }
+
+    func tick() {
+        guard case .awaitingEntries(let preparation, let opened, let deadline) = stage, state.now >= deadline else {
+            return
+        }
+        reject(
+            preparation, opened,
+            "no append contained the entries up to \(opened.record.contents.index), where the file ends")
+    }
+
+    private func reject(_ preparation: SnapshotPreparation, _ opened: PreparedSnapshot.Opened?, _ reason: String) {
+        stage = .idle
+        discard(preparation, opened)
+        state.emit(.event(.snapshotRejected(reason)))
         prepareNext()
     }
 
@@ -103,11 +116,49 @@ package final class SnapshotInstaller: Component {
 
     // MARK: Raft
 
-    /// Returns whether to ignore an append. It starts after the snapshot that is being opened. A rejection would only
-    /// make the leader send another snapshot.
-    func shouldIgnore(_ message: RaftMessage) -> Bool {
-        guard message.type == .app, case .preparing = stage else { return false }
-        return message.index > state.raft.log.lastIndex.rawValue
+    /// Handles an append that starts after the snapshot that is being opened, and returns whether the message is one. Raft's
+    /// rejection would only make the leader send another snapshot.
+    func intercept(_ message: RaftMessage) -> Bool {
+        guard message.type == .app, message.index > state.raft.log.lastIndex.rawValue else { return false }
+        switch stage {
+        case .preparing: break
+        case .awaitingEntries(let preparation, let opened, _): complete(preparation, opened, with: message)
+        case .idle, .accepted, .recording, .recorded: return false
+        }
+        return true
+    }
+
+    /// Continues with a snapshot if an append contains all entries between its message and the end of its file.
+    private func complete(
+        _ preparation: SnapshotPreparation, _ opened: PreparedSnapshot.Opened, with append: RaftMessage
+    ) {
+        let contents = opened.record.contents
+        let entries = Array(
+            append.entries.filter { $0.index > preparation.index.rawValue && $0.index <= contents.index.rawValue })
+        guard append.index <= preparation.index.rawValue, let last = entries.last,
+            last.index == contents.index.rawValue,
+            last.term == contents.term.rawValue
+        else { return }
+        var opened = opened
+        do throws(NodeError) {
+            try opened.applyMemberChanges(in: entries)
+        } catch {
+            return reject(preparation, opened, "\(error)")
+        }
+        offer(preparation, opened)
+    }
+
+    /// Installs an opened snapshot, unless Raft no longer needs it.
+    private func offer(_ announced: SnapshotPreparation, _ opened: PreparedSnapshot.Opened) {
+        let preparation = announced.advanced(to: opened.record.contents)
+        stage = .idle
+        if isAccepted(preparation) {
+            stage = .accepted(opened, path: preparation.path)
+        } else {
+            reached(.nodeSnapshotNotNeeded)
+            discard(preparation, opened)
+            prepareNext()
+        }
     }
 
     /// Passes a snapshot to Raft. Returns false if Raft no longer needs it.
@@ -159,7 +210,9 @@ package final class SnapshotInstaller: Component {
     func close() {
         switch stage {
         case .idle, .preparing: break
-        case .accepted(let opened, _), .recording(let opened, _), .recorded(let opened): opened.applier.store.close()
+        case .awaitingEntries(_, let opened, _), .accepted(let opened, _), .recording(let opened, _),
+            .recorded(let opened):
+            opened.applier.store.close()
         }
     }
 
@@ -170,7 +223,7 @@ package final class SnapshotInstaller: Component {
         if next?.path == path { return true }
         switch stage {
         case .idle, .recorded: return false
-        case .preparing(let preparation): return preparation.path == path
+        case .preparing(let preparation), .awaitingEntries(let preparation, _, _): return preparation.path == path
         case .accepted(_, let current), .recording(_, let current): return current == path
         }
     }
@@ -186,7 +239,7 @@ package final class SnapshotInstaller: Component {
         switch stage {
         case .accepted(let current, _), .recording(let current, _):
             if current.record.contents.index == preparation.index { return }
-        case .idle, .preparing, .recorded: break
+        case .idle, .preparing, .awaitingEntries, .recorded: break
         }
         let disposal = StoreDisposal(
             applier: opened?.applier, stores: opened.map { [$0.applier.store] } ?? [], paths: [preparation.path])

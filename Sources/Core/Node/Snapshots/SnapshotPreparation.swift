@@ -38,10 +38,19 @@ package struct SnapshotPreparation: Sendable {
             do throws(NodeError) {
                 var contents = try check(store)
                 let applier = try opening.openApplier(store) { _ in }
-                try correctMembers(applier.cluster, &contents)
+                let image = try membersInMessage(for: applier.cluster)
+                let lacksMemberChanges =
+                    contents.index > index && image.map { applier.cluster.mayBeNewer(than: $0, of: sender) } ?? false
+                if let image {
+                    applier.cluster.replace(by: image)
+                    contents.membership = V2StoreMembership(
+                        members: image.members, removed: image.removed, version: image.version)
+                }
+                if !lacksMemberChanges { try correctConfiguration(applier.cluster, &contents) }
                 let opened = PreparedSnapshot.Opened(
-                    applier: applier, record: SnapshotRecord(contents, disk: disk, settings: settings))
-                return PreparedSnapshot(preparation: advanced(to: contents), result: .success(opened))
+                    applier: applier, record: SnapshotRecord(contents, disk: disk, settings: settings),
+                    lacksMemberChanges: lacksMemberChanges)
+                return PreparedSnapshot(preparation: self, result: .success(opened))
             } catch {
                 store.close()
                 throw error
@@ -56,35 +65,27 @@ package struct SnapshotPreparation: Sendable {
     /// A killed etcd can lose its last commit index, although its database contains the entries. As the leader, it then
     /// announces an earlier entry until it commits a new one, for which it may need this member. The further entries are
     /// committed, so the leader's log contains them, and it accepts their acknowledgement.
-    private func advanced(to contents: SnapshotContents) -> SnapshotPreparation {
+    func advanced(to contents: SnapshotContents) -> SnapshotPreparation {
         guard contents.index > index else { return self }
         var advanced = self
         advanced.message.snapshot?.metadata = contents.raftSnapshot.metadata
         return advanced
     }
 
-    /// Corrects the file's members and configuration with those of the message.
-    ///
-    /// etcd 3.5 does not keep the members in the file up to date (`MembershipImage`). After a restore, the file of any release
-    /// may still contain the configuration of the old cluster (`Cluster.configuration(after:_:)`).
-    private func correctMembers(_ cluster: Cluster, _ contents: inout SnapshotContents) throws(NodeError) {
-        guard let snapshot = message.snapshot else { return }
-        // The entries that the message lacks can have changed the members.
-        let isAhead = contents.index > index
-        if cluster.storageVersion == nil, var image = try MembershipImage(snapshot, settings) {
-            if isAhead { image = cluster.advanced(image) }
-            guard image.confState.consists(of: image.members) || contents.confState.hasSameMembers(as: image.confState)
-            else { throw .inconsistent("the message has other members than its configuration") }
-            cluster.replace(by: image)
-            contents.membership = V2StoreMembership(
-                members: image.members, removed: image.removed, version: image.version)
-            contents.confState = image.confState
+    /// Returns the members in the message if the leader runs etcd 3.5: that version does not keep the members in the file
+    /// up to date (`MembershipImage`).
+    private func membersInMessage(for cluster: Cluster) throws(NodeError) -> MembershipImage? {
+        guard cluster.storageVersion == nil, let snapshot = message.snapshot else { return nil }
+        return try MembershipImage(snapshot, settings)
+    }
+
+    /// Takes Raft's configuration from the message, unless later entries have changed it. After a restore, the file may still
+    /// contain the configuration of the old cluster (`Cluster.configuration(after:_:)`). Its members are always correct.
+    private func correctConfiguration(_ cluster: Cluster, _ contents: inout SnapshotContents) throws(NodeError) {
+        guard let state = message.snapshot?.metadata.confState, !contents.confState.hasSameMembers(as: state) else {
             return
         }
-        let state = snapshot.metadata.confState
-        if contents.confState.hasSameMembers(as: state) || isAhead && contents.confState.consists(of: cluster.members) {
-            return
-        }
+        if contents.index > index, contents.confState.consists(of: cluster.members) { return }
         guard state.consists(of: cluster.members) else {
             throw .inconsistent("the file and the message have different members")
         }
@@ -137,7 +138,29 @@ package struct SnapshotPreparation: Sendable {
 package struct PreparedSnapshot: @unchecked Sendable {
     struct Opened {
         let applier: Applier
-        let record: SnapshotRecord
+        var record: SnapshotRecord
+        /// Whether the members are those of the message, although later entries in the file may have changed them.
+        let lacksMemberChanges: Bool
+
+        /// Applies the member changes among the entries between the message and the end of the file, as a start does.
+        mutating func applyMemberChanges(in entries: [RaftEntry]) throws(NodeError) {
+            let cluster = applier.cluster
+            let earlier = cluster.confState
+            do throws(ApplyError) {
+                for entry in entries { try applier.applyMembershipAgain(entry) }
+            } catch {
+                throw .apply(error)
+            }
+            // The message of etcd 3.6 can already have the later members, so that the changes above were rejected.
+            let state = cluster.configuration(after: earlier, entries.compactMap { ConfChange($0) })
+            guard state.consists(of: cluster.members) else {
+                throw .inconsistent("the message has other members than its configuration")
+            }
+            _ = cluster.correctConfiguration(state)
+            record.contents.confState = state
+            record.contents.membership = V2StoreMembership(
+                members: cluster.members, removed: cluster.removedMembers, version: cluster.version)
+        }
     }
 
     package let preparation: SnapshotPreparation

@@ -16,7 +16,7 @@ internal import WriteAheadLog
 /// the leader, step 1 comes between 3 and 4: its file is synced first under a temporary name, and replaces the store's
 /// file at that point.
 struct SnapshotRecord: Sendable {
-    let contents: SnapshotContents
+    var contents: SnapshotContents
     private let disk: any Disk
     private let settings: NodeSettings
 
