@@ -6,10 +6,12 @@ import signal
 import socket
 import struct
 import threading
+import time
 
 import grpc
 import pytest
 
+from support.certificates import Authority, context, credentials
 from support.checks import check
 from support.cluster import Cluster, Settings
 from support.http_client import HTTPClient, b64
@@ -42,6 +44,21 @@ def test_request_after_an_upgrade(server):
             response = connection.recv(12)
         with HTTPClient(server.endpoint) as client:
             check(f"a second request in the same write, with the fields {field!r}", response == expected and client.request("GET", "/version")[0] == 200, response)
+
+
+def test_input_after_a_rejected_upgrade_over_tls(tmp_path):
+    """TLS delivers input until the client confirms the server's close."""
+    upgrade = b"GET /v3/watch HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: upgrade\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: YQ==\r\n\r\n"
+    authority = Authority(str(tmp_path))
+    pair = authority.issue("server")
+    tls = context(authority.certificate, *pair)
+    with Server(flags=["--cert-file", pair[0], "--key-file", pair[1]], credentials=credentials(authority.certificate)) as server:
+        with tls.wrap_socket(socket.create_connection(server.endpoint.split(":"), 10), server_hostname="localhost") as connection:
+            connection.sendall(upgrade + b"x")
+            check("the server closes the connection", connection.recv(1) == b"")
+            connection.sendall(b"y")
+            with HTTPClient(server.endpoint, tls=tls) as client:
+                check("the member continues", client.request("GET", "/version")[0] == 200)
 
 
 def test_reset_before_the_continue_response():
@@ -227,6 +244,36 @@ def test_unread_responses_to_pipelined_requests():
         check("133 MB of unread responses need less than 40 MB", growth < 40, f"{growth} MB")
         count = connection.makefile("rb").read().count(b" 200 OK\r\n")
         check("all responses follow when the client reads", count == 104, count)
+
+
+def test_pipelined_requests_behind_a_stream():
+    """After the FIN, the server reads all input at once."""
+    body = json.dumps({"create_request": {"key": b64(b"k")}})
+    watch = f"POST /v3/watch HTTP/1.1\r\nHost: a\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode()
+    with Server() as server, contextlib.ExitStack() as stack:
+        before = server.memory("VmHWM")
+        for _ in range(100):
+            connection = stack.enter_context(socket.create_connection(("127.0.0.1", server.endpoint.split(":")[1]), 30))
+            connection.sendall(watch)
+            connection.recv(4096)
+            connection.sendall(b"GET / HTTP/1.1\r\n%s\r\n" % (b"a:\r\n" * 100) * 140)
+            connection.shutdown(socket.SHUT_WR)
+        assert server.metric("etcd_server_has_leader")
+        growth = server.memory("VmHWM") - before >> 20
+    check("6 MB of requests need less than 30 MB", growth < 30, f"{growth} MB")
+
+
+@pytest.mark.parametrize("start", ["HTTP/1.0", "HTTP/1.1\r\nHost: a\r\nConnection: close"], ids=["HTTP/1.0", "Connection: close"])
+def test_a_late_reader_of_the_last_response(start):
+    body = json.dumps({"key": b64(b"\0"), "range_end": b64(b"\0")})
+    with Server() as server, server.client() as client, socket.create_connection(("127.0.0.1", server.endpoint.split(":")[1]), 30) as connection:
+        for number in range(12):
+            client.call("KV/Put", key=b"%d" % number, value=bytes(1_000_000))
+        connection.sendall(f"POST /v3/kv/range {start}\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
+        connection.recv(1)
+        time.sleep(1)
+        response = connection.makefile("rb").read()
+    check("the response is complete", response.endswith(b'"count":"12"}'), len(response))
 
 
 def test_fragments_between_pongs():

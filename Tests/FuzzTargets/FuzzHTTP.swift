@@ -14,6 +14,7 @@ private let gateway = JSONGateway(maxMessageByteCount: 4096)
 private let server: HTTPServer = {
     var settings = HTTPServerSettings()
     settings.maxHeaderByteCount = 8192
+    settings.inputChunkByteCount = 512
     settings.maxUnsentByteCount = FuzzSocket.highWaterByteCount
     return HTTPServer(settings: settings)
 }()

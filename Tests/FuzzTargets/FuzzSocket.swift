@@ -3,7 +3,7 @@ import NIOEmbedded
 import Primitives
 
 /// The first handler of an `EmbeddedChannel`. It adds the behaviour of a socket: input arrives only after a `read`, output
-/// waits for the client, and each direction closes separately.
+/// waits for the client, and each direction closes separately. As with TLS, input that was sent before a close still arrives.
 final class FuzzSocket: ChannelOutboundHandler {
     typealias OutboundIn = IOData
 
@@ -24,6 +24,8 @@ final class FuzzSocket: ChannelOutboundHandler {
     private var isInputClosed = false
     private var isOutputClosed = false
     private var isReset = false
+    /// Completes a close after the remaining input.
+    private var finishClose: (() -> Void)?
     private var isReadPending = false
     /// Number of responses that have begun since the channel was last writable.
     private var blockedResponseCount = 0
@@ -62,6 +64,11 @@ final class FuzzSocket: ChannelOutboundHandler {
     }
 
     private func receive() -> Bool {
+        if let finish = finishClose.take() {
+            channel.pipeline.fireChannelRead(ByteBuffer(bytes: input.prefix(Self.maxReadByteCount)))
+            finish()
+            return true
+        }
         guard channel.isActive, isReadPending, !isInputClosed, !input.isEmpty || isInputClosing else { return false }
         isReadPending = false
         if input.isEmpty {
@@ -116,6 +123,10 @@ final class FuzzSocket: ChannelOutboundHandler {
         }
         isOutputClosed = true
         for promise in exchange(&promises, with: []) { promise.fail(ChannelError.ioOnClosedChannel) }
+        guard isReset || input.isEmpty || finishClose != nil else {
+            finishClose = { context.close(promise: promise) }
+            return
+        }
         context.close(promise: promise)
     }
 }

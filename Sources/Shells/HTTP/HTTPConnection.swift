@@ -11,7 +11,7 @@ internal import Primitives
 ///   idle ----------> reading ------> responding ------------------------------> idle
 ///    |                  |                | |
 ///    |    rejected,     | closed         | | response, connection closes
-///    +------------------+----------------|-+--------> closing: output closed, input discarded until it ends
+///    +------------------+----------------|-+--------> finishing --> closing: output closed, input discarded until it ends
 ///                                        |
 ///                                        +--> blocked: the client does not read the response; then idle
 ///                                        +--> streaming: a response that lasts as long as the connection
@@ -33,6 +33,9 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     /// Event that notifies a connection of the shutdown of the server.
     struct Drain: Sendable {}
 
+    /// Size in bytes of the parts of a body whose transmission counts as progress.
+    private static let outputChunkByteCount = 64 << 10
+
     private enum State {
         case idle
         case reading(HTTPAction)
@@ -42,6 +45,8 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         case streaming(HTTPResponseStream, any HTTPBodyWriter)
         case exchanging(Exchange)
         case upgrading
+        /// The last response is written, but not sent yet.
+        case finishing
         case closing
     }
 
@@ -129,7 +134,8 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
             return
         }
         switch state {
-        case .idle, .reading, .blocked, .streaming: context.close(promise: nil)
+        case .idle, .reading, .streaming: context.close(promise: nil)
+        case .blocked, .finishing: if event is Drain { linger(context) } else { isLastRequest = true }
         case .upgrading: abort(context)
         case .responding: isLastRequest = true
         // Like Go's server, treats the end of the client's output as the end of the client.
@@ -181,7 +187,8 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         context.fireChannelWritabilityChanged()
     }
 
-    /// Closes the connection if the client does not send its request in time. The server's own delays do not count.
+    /// Closes the connection if the client does not send its request or read its response in time. The server's own delays do
+    /// not count.
     private func scheduleTimeout(_ context: ChannelHandlerContext) {
         let limit = TimeAmount.milliseconds(settings.requestTimeoutMilliseconds)
         timer = context.eventLoop.assumeIsolated().scheduleTask(deadline: waitStart + limit) { [weak self] in
@@ -203,11 +210,12 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
 
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         if settings.progressExtendsTimeout { waitStart = .now() }
+        // The decoder may be gone, so that the data is not a part of a request.
+        if case .upgrading = state { return abort(context) }
         switch (unwrapInboundIn(data), state) {
         case (.head(let head), .idle): begin(head.streamSafe, context)
         case (.body(let chunk), .reading(let action)): receive(chunk, action)
         case (.end(let trailers), .reading(let action)): perform(action, trailers, context)
-        case (_, .upgrading): abort(context)
         default:
             // Ignores the rest of a request that was rejected or already has its response.
             break
@@ -224,8 +232,9 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         let fields = head.headers.map { HTTPField($0.name, $0.value) }
         let action: HTTPAction
         if let content = HTTPRequest(method: head.method.rawValue, target: head.uri, fields: fields) {
-            request = ReceivedRequest(head: head, content: content)
-            action = decide(content)
+            var received = ReceivedRequest(head: head, content: content)
+            action = port.decide(&received, isSecure: isSecure, self)
+            request = received
         } else if head.method == .CONNECT || head.uri == "*" {
             // These requests do not identify a resource (RFC 9112, sections 3.2.3 and 3.2.4).
             request = ReceivedRequest(head: head, content: HTTPRequest(method: head.method.rawValue, path: ""))
@@ -238,25 +247,6 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         state = .reading(action)
         if head.version.minor > 0, head.headers["expect"].contains(where: { $0.lowercased() == "100-continue" }) {
             handleExpectation(action, context)
-        }
-    }
-
-    private func decide(_ content: HTTPRequest) -> HTTPAction {
-        let upgrade = port.webSockets.flatMap { WebSocketUpgrade(content, port: $0) }.map(HTTPAction.upgrade)
-        guard let access = port.access else { return upgrade ?? port.action(content, self) }
-        let (host, origin) = (content.targetHost ?? content.value(of: "Host"), content.values(of: "Origin").first)
-        switch access.decide(host: host, origin: origin, isSecure: isSecure) {
-        case .reject(let host):
-            access.reportRejection(host)
-            return .respond(.misdirected(host: host))
-        case .serve(let allowedOrigin):
-            request?.allowedOrigin = allowedOrigin
-            // etcd v3.6 `server/embed/serve.go`, `accessController`.
-            if content.method == "OPTIONS" { return .respond(HTTPResponse(200)) }
-            if let upgrade, !access.isForeign(origin: origin) { return upgrade }
-            let action = port.action(content, self)
-            if case .exchange = action, access.isForeign(origin: origin) { return .respond(.foreignOrigin) }
-            return action
         }
     }
 
@@ -389,7 +379,14 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     }
 
     private func write(_ bytes: Bytes, _ context: ChannelHandlerContext) {
-        context.write(wrapOutboundOut(.body(.byteBuffer(context.channel.allocator.buffer(bytes: bytes)))), promise: nil)
+        var rest = context.channel.allocator.buffer(bytes: bytes)
+        while rest.readableBytes > Self.outputChunkByteCount,
+            let chunk = rest.readSlice(length: Self.outputChunkByteCount)
+        {
+            let sent = context.write(wrapOutboundOut(.body(.byteBuffer(chunk))))
+            sent.assumeIsolated().whenSuccess { self.waitStart = .now() }
+        }
+        context.write(wrapOutboundOut(.body(.byteBuffer(rest))), promise: nil)
     }
 
     /// Reports that the latest chunk was accepted, unless too much data is unsent.
@@ -415,7 +412,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         switch state {
         case .responding: break
         case .reading: isLastRequest = true
-        case .idle, .blocked, .streaming, .exchanging, .upgrading, .closing: return
+        case .idle, .blocked, .streaming, .exchanging, .upgrading, .finishing, .closing: return
         }
         if response.closesConnection { isLastRequest = true }
         write(response, context)
@@ -430,7 +427,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
             releaseBody()
             if case .receive(let receiver) = action { receiver.cancel() }
         // Another response is already pending or written.
-        case .responding, .blocked, .streaming, .exchanging, .upgrading, .closing: return
+        case .responding, .blocked, .streaming, .exchanging, .upgrading, .finishing, .closing: return
         }
         request = nil
         isLastRequest = true
@@ -438,19 +435,10 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     }
 
     private func write(_ response: HTTPResponse, _ context: ChannelHandlerContext) {
-        var response = response
-        if response.allowsCompression, let request, Gzip.isAccepted(by: request.content.values(of: "Accept-Encoding")),
-            let compressed = Gzip.compress(response.body)
-        {
-            response.fields.insert(HTTPField("Content-Encoding", "gzip"), at: 0)
-            response.body = compressed
-        }
+        let response = request?.compressed(response) ?? response
         context.write(
             wrapOutboundOut(.head(HTTPResponseHead(response, to: request, closes: isLastRequest))), promise: nil)
-        if !response.body.isEmpty, request?.head.method != .HEAD {
-            let body = context.channel.allocator.buffer(bytes: response.body)
-            context.write(wrapOutboundOut(.body(.byteBuffer(body))), promise: nil)
-        }
+        if !response.body.isEmpty, request?.head.method != .HEAD { write(response.body, context) }
         endResponse(context)
     }
 
@@ -465,16 +453,22 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
             return context.flush()
         }
         // Updates the state first, because the write can trigger the next request.
-        state = closes ? .closing : .idle
-        context.writeAndFlush(wrapOutboundOut(.end(nil)), promise: nil)
-        if closes { closeOutput(context) }
-    }
-
-    /// Closes the connection after the client has received the response.
-    private func closeOutput(_ context: ChannelHandlerContext) {
-        context.close(mode: .output, promise: nil)
+        state = closes ? .finishing : .idle
+        guard closes else { return context.writeAndFlush(wrapOutboundOut(.end(nil)), promise: nil) }
+        context.writeAndFlush(wrapOutboundOut(.end(nil))).assumeIsolated().whenSuccess { self.closeOutput() }
         // The rest of a rejected request is discarded, even if its receiver was behind.
         readIfAllowed(context)
+    }
+
+    /// Closes the connection after the client has received the response, which the socket has accepted.
+    private func closeOutput() {
+        guard let context, case .finishing = state else { return }
+        state = .closing
+        linger(context)
+        context.close(mode: .output, promise: nil)
+    }
+
+    private func linger(_ context: ChannelHandlerContext) {
         timer?.cancel()
         let limit = TimeAmount.milliseconds(settings.lingerMilliseconds)
         timer = context.eventLoop.assumeIsolated().scheduleTask(in: limit) { [weak self] in

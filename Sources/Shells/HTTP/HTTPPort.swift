@@ -33,6 +33,27 @@ package struct HTTPPort: Sendable {
             }
         }
     }
+
+    /// Returns how to handle a request under the port's access rules, and records the origin that may read its response.
+    func decide(_ request: inout ReceivedRequest, isSecure: Bool, _ connection: HTTPConnection) -> HTTPAction {
+        let content = request.content
+        let upgrade = webSockets.flatMap { WebSocketUpgrade(content, port: $0) }.map(HTTPAction.upgrade)
+        guard let access else { return upgrade ?? action(content, connection) }
+        let (host, origin) = (content.targetHost ?? content.value(of: "Host"), content.values(of: "Origin").first)
+        switch access.decide(host: host, origin: origin, isSecure: isSecure) {
+        case .reject(let host):
+            access.reportRejection(host)
+            return .respond(.misdirected(host: host))
+        case .serve(let allowedOrigin):
+            request.allowedOrigin = allowedOrigin
+            // etcd v3.6 `server/embed/serve.go`, `accessController`.
+            if content.method == "OPTIONS" { return .respond(HTTPResponse(200)) }
+            if let upgrade, !access.isForeign(origin: origin) { return upgrade }
+            let action = action(content, connection)
+            if case .exchange = action, access.isForeign(origin: origin) { return .respond(.foreignOrigin) }
+            return action
+        }
+    }
 }
 
 /// How to handle a request.

@@ -16,7 +16,9 @@ package struct HTTPServerSettings: Sendable {
     package var maxBufferedByteCount = 512 << 20
     /// Maximum number of open connections. Further connections are closed immediately.
     package var maxConnectionCount = 4096
-    /// Maximum time until a connection has sent its next request, in milliseconds.
+    /// Maximum size of the input that is decoded at once, in bytes (`InputChunker`).
+    package var inputChunkByteCount = 4096
+    /// Maximum time until a connection has sent its next request, or has accepted more of its response, in milliseconds.
     package var requestTimeoutMilliseconds: Int64 = 30_000
     /// Whether the timeout starts again with each received byte. Necessary for long request bodies.
     package var progressExtendsTimeout = false
@@ -107,7 +109,8 @@ package final class HTTPServer: Sendable {
             let pipeline = channel.pipeline.syncOperations
             try tls?.add(to: pipeline)
             try pipeline.addHandlers([
-                HTTPResponseEncoder(), decoder, HTTPServerPipelineHandler(),
+                InputChunker(chunkByteCount: settings.inputChunkByteCount), HTTPResponseEncoder(), decoder,
+                HTTPServerPipelineHandler(),
                 HTTPConnection(id: id, table: table, settings: settings, port: port, isSecure: tls != nil),
             ])
         }

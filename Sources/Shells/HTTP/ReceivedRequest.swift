@@ -13,6 +13,17 @@ struct ReceivedRequest {
     var allowedOrigin: String?
 
     var isHTTP10: Bool { head.version.minor == 0 }
+
+    /// Returns a response with a compressed body; nil unless both the response and this request permit it.
+    func compressed(_ response: HTTPResponse) -> HTTPResponse? {
+        guard response.allowsCompression, Gzip.isAccepted(by: content.values(of: "Accept-Encoding")),
+            let body = Gzip.compress(response.body)
+        else { return nil }
+        var response = response
+        response.fields.insert(HTTPField("Content-Encoding", "gzip"), at: 0)
+        response.body = body
+        return response
+    }
 }
 
 extension HTTPRequestHead {

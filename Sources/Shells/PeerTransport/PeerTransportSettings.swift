@@ -61,6 +61,7 @@ package struct PeerTransportSettings: Sendable {
         self.snapshotDirectory = snapshotDirectory
         self.clock = clock
         server = HTTPServerSettings()
+        server.inputChunkByteCount = 64 << 10
         server.maxConnectionCount = 1024
         // Snapshots have their own limit.
         server.maxBodyByteCount = .max

@@ -1,0 +1,90 @@
+internal import DequeModule
+internal import NIOCore
+
+/// Passes the input of a connection to the decoder in small chunks, one for each `read`. Used only on its event loop.
+///
+/// Pipelined requests that wait take sixty times as much memory when they are decoded. A read from the socket can return
+/// hundreds of kilobytes. After the client's FIN, SwiftNIO even reads the whole receive buffer without a request.
+///
+/// No input passes after a close. TLS continues to deliver input until the client confirms the close, when the later handlers
+/// have already dropped some input or removed the decoder.
+final class InputChunker: ChannelDuplexHandler {
+    typealias InboundIn = ByteBuffer
+    typealias InboundOut = ByteBuffer
+    typealias OutboundIn = NIOAny
+
+    /// Size in bytes of the waiting input above which the connection is closed. A requested read returns half as much at most.
+    private static let maxHeldByteCount = 512 << 10
+
+    private let chunkByteCount: Int
+    private var held: Deque<ByteBuffer> = []
+    private var heldByteCount = 0
+    /// Whether the next handler waits for input.
+    private var isReadPending = false
+    /// Whether `deliver` is running or scheduled.
+    private var isDelivering = false
+    /// Whether the end of the input follows `held`.
+    private var isEndPending = false
+    private var isClosed = false
+
+    init(chunkByteCount: Int) { self.chunkByteCount = chunkByteCount }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard !isClosed else { return }
+        let input = unwrapInboundIn(data)
+        guard heldByteCount + input.readableBytes <= Self.maxHeldByteCount else {
+            return close(context: context, mode: .all, promise: nil)
+        }
+        held.append(input)
+        heldByteCount += input.readableBytes
+        if !isDelivering { deliver(context) }
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if event as? ChannelEvent == .inputClosed, !held.isEmpty {
+            isEndPending = true
+        } else {
+            context.fireUserInboundEventTriggered(event)
+        }
+    }
+
+    func channelInactive(context: ChannelHandlerContext) {
+        (held, isEndPending, isClosed) = ([], false, true)
+        context.fireChannelInactive()
+    }
+
+    func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
+        if mode == .all { (held, isEndPending, isClosed) = ([], false, true) }
+        context.close(mode: mode, promise: promise)
+    }
+
+    func read(context: ChannelHandlerContext) {
+        isReadPending = true
+        guard !isDelivering else { return }
+        guard !held.isEmpty else { return context.read() }
+        // The caller may be in the middle of a response.
+        isDelivering = true
+        context.eventLoop.assumeIsolated().execute { self.deliver(context) }
+    }
+
+    private func deliver(_ context: ChannelHandlerContext) {
+        isDelivering = true
+        while isReadPending, var input = held.popFirst() {
+            let chunk = input.readSlice(length: min(input.readableBytes, chunkByteCount)) ?? input
+            if input.readableBytes > 0 { held.prepend(input) }
+            heldByteCount -= chunk.readableBytes
+            isReadPending = false
+            context.fireChannelRead(wrapInboundOut(chunk))
+            // The later handlers let this read pass only if they accept more input.
+            context.channel.read()
+        }
+        isDelivering = false
+        guard held.isEmpty else { return }
+        if isEndPending {
+            isEndPending = false
+            context.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
+        } else if isReadPending {
+            context.read()
+        }
+    }
+}
