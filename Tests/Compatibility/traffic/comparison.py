@@ -130,4 +130,4 @@ class Allowed:
 
     def unused(self) -> List[AllowedDifference]:
         """Returns the lines that were not used. Only the oldest release runs all cases, and only its version never changes."""
-        return [line for line in self.lines if not self.used[line] and self.release == OLDEST]
+        return [line for line in self.lines if not self.used[line] and self.release == OLDEST and not line.reason.startswith("rarely:")]
