@@ -135,12 +135,49 @@ import Testing
 
     @Test func aClientThatReadsNoResponsesIsNotRead() throws {
         var settings = HTTPServerSettings()
-        settings.requestTimeoutMilliseconds = 1000
+        (settings.requestTimeoutMilliseconds, settings.stalledOutputMilliseconds) = (1000, 1)
         try withServer(settings) { server in
             let client = RawConnection(port: server.port, receiveBufferByteCount: 4096)
             let limit = 32_000_000
             #expect(client.writeUntilStuck("GET / HTTP/1.1\r\nHost:\r\n\r\n", limit: limit) < limit)
             #expect(wait { server.http.isDrained })
+        }
+    }
+
+    @Test(arguments: ["keep-alive", "close"]) func theRequestTimeoutDoesNotLimitAResponse(connection: String) throws {
+        var settings = HTTPServerSettings()
+        (settings.requestTimeoutMilliseconds, settings.lingerMilliseconds) = (1000, 1)
+        try withServer(settings) { server in
+            let client = RawConnection(port: server.port, receiveBufferByteCount: 1 << 16)
+            client.write("GET /health HTTP/1.1\r\nHost: x\r\nConnection: \(connection)\r\n\r\n")
+            try #require(server.waitForRequests())
+            server.pending.value[0].respond(HTTPResponse(200, body: .init(repeating: 7, count: 6 << 20)))
+            usleep(1_500_000)
+            #expect(client.message()?.body.utf8.count == 6 << 20)
+        }
+    }
+
+    /// The connection's idle time does not count towards the time for the body.
+    @Test func aBodyHasItsOwnTimeout() throws {
+        var settings = HTTPServerSettings()
+        settings.requestTimeoutMilliseconds = 6000
+        try withServer(settings) { server in
+            let client = server.client()
+            client.write(get)
+            #expect(client.message() != nil)
+            for text in ["POST /echo HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n", "a"] {
+                usleep(3_200_000)
+                client.write(text)
+            }
+            #expect(client.message()?.body == "a")
+        }
+    }
+
+    @Test func theFirstHeadCanHaveLineFeedsWithoutCarriageReturns() throws {
+        try withServer { server in
+            let client = server.client()
+            client.write("POST /echo HTTP/1.1\nHost: x\r\nContent-Length: 4\n\na\n\nb")
+            #expect(client.message()?.body == "a\n\nb")
         }
     }
 

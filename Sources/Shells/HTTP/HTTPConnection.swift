@@ -33,9 +33,6 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     /// Event that notifies a connection of the shutdown of the server.
     struct Drain: Sendable {}
 
-    /// Size in bytes of the parts of a body whose transmission counts as progress.
-    private static let outputChunkByteCount = 64 << 10
-
     private enum State {
         case idle
         case reading(HTTPAction)
@@ -75,6 +72,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     /// When the server began to wait for the client.
     private var waitStart = NIODeadline.now()
     private var timer: Scheduled<Void>?
+    private var output: OutputProgress
 
     init(
         id: HTTPConnectionTable.ID?, table: HTTPConnectionTable, settings: HTTPServerSettings, port: HTTPPort,
@@ -85,6 +83,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         self.settings = settings
         self.port = port
         self.isSecure = isSecure
+        output = OutputProgress(settings)
     }
 
     // MARK: Lifecycle
@@ -187,8 +186,8 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         context.fireChannelWritabilityChanged()
     }
 
-    /// Closes the connection if the client does not send its request or read its response in time. The server's own delays do
-    /// not count.
+    /// Closes the connection if the client does not send its request in time. The server's own delays do not count, nor does
+    /// the time in which the client reads a response.
     private func scheduleTimeout(_ context: ChannelHandlerContext) {
         let limit = TimeAmount.milliseconds(settings.requestTimeoutMilliseconds)
         timer = context.eventLoop.assumeIsolated().scheduleTask(deadline: waitStart + limit) { [weak self] in
@@ -196,7 +195,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
             switch state {
             case .responding, .streaming, .exchanging: waitStart = .now()
             case .reading where isReceiverBehind: waitStart = .now()
-            default: break
+            default: if output.update(context.channel) { waitStart = .now() }
             }
             if NIODeadline.now() - waitStart < limit {
                 scheduleTimeout(context)
@@ -223,6 +222,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     }
 
     private func begin(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
+        waitStart = .now()
         // Like Go's server, enforces the rules for the Host header in HTTP/1.1 (RFC 9112, section 3.2).
         let hosts = head.headers["host"].count
         guard hosts <= 1 else { return reject(.invalidRequest(400, ": too many Host headers")) }
@@ -379,14 +379,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     }
 
     private func write(_ bytes: Bytes, _ context: ChannelHandlerContext) {
-        var rest = context.channel.allocator.buffer(bytes: bytes)
-        while rest.readableBytes > Self.outputChunkByteCount,
-            let chunk = rest.readSlice(length: Self.outputChunkByteCount)
-        {
-            let sent = context.write(wrapOutboundOut(.body(.byteBuffer(chunk))))
-            sent.assumeIsolated().whenSuccess { self.waitStart = .now() }
-        }
-        context.write(wrapOutboundOut(.body(.byteBuffer(rest))), promise: nil)
+        context.write(wrapOutboundOut(.body(.byteBuffer(context.channel.allocator.buffer(bytes: bytes)))), promise: nil)
     }
 
     /// Reports that the latest chunk was accepted, unless too much data is unsent.
@@ -448,6 +441,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         let closes = isLastRequest
         request = nil
         waitStart = .now()
+        output = OutputProgress(settings)
         guard closes || context.channel.isWritable else {
             state = .blocked
             return context.flush()

@@ -18,8 +18,11 @@ package struct HTTPServerSettings: Sendable {
     package var maxConnectionCount = 4096
     /// Maximum size of the input that is decoded at once, in bytes (`InputChunker`).
     package var inputChunkByteCount = 4096
-    /// Maximum time until a connection has sent its next request, or has accepted more of its response, in milliseconds.
+    /// Maximum time until a connection has sent the head of its next request, and again for its body, in milliseconds.
     package var requestTimeoutMilliseconds: Int64 = 30_000
+    /// Period in milliseconds in which a socket must accept some of a complete response. The kernel accepts more only after
+    /// the client has read a third of its buffer, which can be more than a megabyte.
+    package var stalledOutputMilliseconds: Int64 = 300_000
     /// Whether the timeout starts again with each received byte. Necessary for long request bodies.
     package var progressExtendsTimeout = false
     /// Maximum size of unsent data above which a connection is not writable, in bytes. No further requests are then
@@ -73,6 +76,7 @@ package final class HTTPServer: Sendable {
             let table = server.table
             ClientBootstrap(group: server.group)
                 .channelOption(.allowRemoteHalfClosure, value: true)
+                .channelOption(.maxMessagesPerRead, value: 1)
                 .channelOption(.writeBufferWaterMark, value: server.waterMark)
                 .channelInitializer { [server, port] in server.addHandlers(to: $0, id, port, tls) }
                 .withConnectedSocket(descriptor)
@@ -109,7 +113,8 @@ package final class HTTPServer: Sendable {
             let pipeline = channel.pipeline.syncOperations
             try tls?.add(to: pipeline)
             try pipeline.addHandlers([
-                InputChunker(chunkByteCount: settings.inputChunkByteCount), HTTPResponseEncoder(), decoder,
+                InputChunker(chunkByteCount: settings.inputChunkByteCount), LineEndConverter(), HTTPResponseEncoder(),
+                decoder,
                 HTTPServerPipelineHandler(),
                 HTTPConnection(id: id, table: table, settings: settings, port: port, isSecure: tls != nil),
             ])
@@ -145,6 +150,7 @@ package final class HTTPServer: Sendable {
             .serverChannelOption(.autoRead, value: false)
             .childChannelOption(.socketOption(.so_keepalive), value: 1)
             .childChannelOption(.allowRemoteHalfClosure, value: true)
+            .childChannelOption(.maxMessagesPerRead, value: 1)
             .childChannelOption(.writeBufferWaterMark, value: waterMark)
             .childChannelInitializer { [self] channel in serve(channel, port, tls) }
         switch address {

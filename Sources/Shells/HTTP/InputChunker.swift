@@ -3,8 +3,8 @@ internal import NIOCore
 
 /// Passes the input of a connection to the decoder in small chunks, one for each `read`. Used only on its event loop.
 ///
-/// Pipelined requests that wait take sixty times as much memory when they are decoded. A read from the socket can return
-/// hundreds of kilobytes. After the client's FIN, SwiftNIO even reads the whole receive buffer without a request.
+/// Pipelined requests that wait take many times as much memory when they are decoded. A read from the socket can return
+/// 64 KiB. After the client's FIN, SwiftNIO even reads the whole receive buffer without a request.
 ///
 /// No input passes after a close. TLS continues to deliver input until the client confirms the close, when the later handlers
 /// have already dropped some input or removed the decoder.
@@ -13,8 +13,8 @@ final class InputChunker: ChannelDuplexHandler {
     typealias InboundOut = ByteBuffer
     typealias OutboundIn = NIOAny
 
-    /// Size in bytes of the waiting input above which the connection is closed. A requested read returns half as much at most.
-    private static let maxHeldByteCount = 512 << 10
+    /// Size in bytes of the waiting input above which the connection is closed. A requested read returns less than half as much.
+    private static let maxHeldByteCount = 192 << 10
 
     private let chunkByteCount: Int
     private var held: Deque<ByteBuffer> = []

@@ -60,6 +60,7 @@ final class WebSocketConnection: ChannelInboundHandler {
     private let table: HTTPConnectionTable
     private let input: WebSocketInput
     private let action: WebSocketPort.Action
+    private var output: OutputProgress
     private var context: ChannelHandlerContext?
     private var state = State.waiting
     private var pong = Pong.none
@@ -68,11 +69,15 @@ final class WebSocketConnection: ChannelInboundHandler {
     /// Whether the connection has not accepted the latest message yet.
     private var isBlocked = false
 
-    init(id: HTTPConnectionTable.ID, table: HTTPConnectionTable, input: WebSocketInput, action: WebSocketPort.Action) {
+    init(
+        id: HTTPConnectionTable.ID, table: HTTPConnectionTable, input: WebSocketInput, action: WebSocketPort.Action,
+        output: OutputProgress
+    ) {
         self.id = id
         self.table = table
         self.input = input
         self.action = action
+        self.output = output
     }
 
     // MARK: Lifecycle
@@ -194,13 +199,16 @@ final class WebSocketConnection: ChannelInboundHandler {
         context.writeAndFlush(wrapOutboundOut(WebSocketFrame(fin: true, opcode: opcode, data: data)))
     }
 
-    /// Closes the connection after its output is sent, or after the timeout if the client does not read it.
+    /// Closes the connection after its output is sent, or when the client has stopped reading it.
     private func close(_ context: ChannelHandlerContext) {
         cancelExchange()
         var reason = context.channel.allocator.buffer(capacity: 2)
         reason.write(webSocketErrorCode: .normalClosure)
         let channel = context.channel
-        let timer = context.eventLoop.scheduleTask(in: input.timeout) { channel.close(promise: nil) }
+        let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
+        let timer = context.eventLoop.scheduleRepeatedTask(initialDelay: input.timeout, delay: input.timeout) { _ in
+            if !bound.value.output.update(channel) { channel.close(promise: nil) }
+        }
         write(.connectionClose, reason, context).whenComplete { _ in
             timer.cancel()
             channel.close(promise: nil)

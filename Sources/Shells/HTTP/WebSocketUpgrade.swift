@@ -63,7 +63,9 @@ package struct WebSocketUpgrade {
             NIOWebSocketFrameAggregator(
                 minNonFinalFragmentSize: 0, maxAccumulatedFrameCount: Self.maxFrameCount,
                 maxAccumulatedFrameSize: maxMessageByteCount),
-            WebSocketConnection(id: id, table: table, input: input, action: action),
+            WebSocketConnection(
+                id: id, table: table, input: input, action: action,
+                output: OutputProgress(settings)),
         ])
     }
 }
