@@ -23,37 +23,6 @@ int martlet_query_names(const char *name, int type, unsigned char *response, int
     return length > capacity ? capacity : length;
 }
 
-int martlet_resolve_host(const char *host, char *address, int capacity) {
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
-    struct addrinfo *found = 0;
-    int error = getaddrinfo(host, 0, &hints, &found);
-    if (error != 0) return error;
-    const struct addrinfo *chosen = found;
-    for (const struct addrinfo *each = found; each; each = each->ai_next) {
-        if (each->ai_family == AF_INET) {
-            chosen = each;
-            break;
-        }
-    }
-    error = getnameinfo(chosen->ai_addr, chosen->ai_addrlen, address, (socklen_t)capacity, 0, 0, NI_NUMERICHOST);
-    freeaddrinfo(found);
-    return error;
-}
-
-int martlet_host_has_address(const char *host, const char *address) {
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
-    struct addrinfo *found = 0;
-    if (getaddrinfo(host, 0, &hints, &found) != 0) return 0;
-    int is_found = 0;
-    for (const struct addrinfo *each = found; each && !is_found; each = each->ai_next) {
-        char text[NI_MAXHOST];
-        is_found = getnameinfo(each->ai_addr, each->ai_addrlen, text, sizeof text, 0, 0, NI_NUMERICHOST) == 0
-            && strcmp(text, address) == 0;
-    }
-    freeaddrinfo(found);
-    return is_found;
-}
-
 int martlet_resolve_address(const char *address, char *host, int capacity) {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST};
     struct addrinfo *found = 0;

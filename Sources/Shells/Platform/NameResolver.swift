@@ -41,13 +41,36 @@ package enum NameResolver {
 
     /// Returns the numeric address of a host. IPv4 addresses are preferred. A numeric address is returned unchanged.
     package static func address(of host: String) throws(Failure) -> String {
-        var text = [CChar](repeating: 0, count: Int(NI_MAXHOST))
-        let error = unsafe martlet_resolve_host(host, &text, Int32(text.count))
+        let all = try addresses(of: host)
+        guard let address = all.first(where: { !$0.contains(":") }) ?? all.first else {
+            throw Failure("lookup \(host): no such host")
+        }
+        return address
+    }
+
+    /// Returns all numeric addresses of a host, in the system's order. Blocks like `services`.
+    package static func addresses(of host: String) throws(Failure) -> [String] {
+        var hints = unsafe addrinfo()
+        unsafe hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
+        var list: UnsafeMutablePointer<addrinfo>?
+        let error = unsafe getaddrinfo(host, nil, &hints, &list)
         guard error == 0 else {
             let reason = unsafe gai_strerror(error).map { unsafe String(cString: $0) } ?? "no such host"
             throw Failure("lookup \(host): \(error == EAI_NONAME ? "no such host" : reason)")
         }
-        return string(text)
+        defer { unsafe freeaddrinfo(list) }
+        var addresses: [String] = []
+        var next = unsafe list
+        while let entry = unsafe next?.pointee {
+            var text = [CChar](repeating: 0, count: Int(NI_MAXHOST))
+            if unsafe getnameinfo(entry.ai_addr, entry.ai_addrlen, &text, socklen_t(text.count), nil, 0, NI_NUMERICHOST)
+                == 0
+            {
+                addresses.append(string(text))
+            }
+            unsafe next = entry.ai_next
+        }
+        return addresses
     }
 
     /// Returns the host name of a numeric address, or nil if it has none.
@@ -58,7 +81,7 @@ package enum NameResolver {
 
     /// Returns true if a numeric address is one of a host's addresses.
     package static func host(_ host: String, hasAddress address: String) -> Bool {
-        unsafe martlet_host_has_address(host, address) != 0
+        (try? addresses(of: host))?.contains(address) ?? false
     }
 
     private static func string(_ text: [CChar]) -> String {

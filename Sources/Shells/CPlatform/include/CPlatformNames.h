@@ -5,11 +5,5 @@
 // most `capacity`, or -1 with the resolver's error number (HOST_NOT_FOUND, TRY_AGAIN, NO_RECOVERY, NO_DATA).
 int martlet_query_names(const char *name, int type, unsigned char *response, int capacity, int *error);
 
-// Resolves a host name to a numeric address, and prefers IPv4 to IPv6. Returns 0, or the error number of getaddrinfo.
-int martlet_resolve_host(const char *host, char *address, int capacity);
-
-// Returns 1 if a host name has a numeric address, otherwise 0.
-int martlet_host_has_address(const char *host, const char *address);
-
 // Looks up the host name of a numeric address. Returns 0, or the error number of getaddrinfo.
 int martlet_resolve_address(const char *address, char *host, int capacity);
