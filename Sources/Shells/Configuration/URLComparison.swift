@@ -6,9 +6,21 @@ package struct URLComparison {
     package typealias Failure = NameResolver.Failure
 
     /// Returns the first address of a host.
-    package var resolve: (_ host: String) throws(Failure) -> String = NameResolver.address
+    package var resolve: (_ host: String) throws(Failure) -> String
 
-    package init() {}
+    /// Creates a comparison that repeats failed lookups after a second, 30 times in total. In Kubernetes, the name of a new pod
+    /// can appear after its start.
+    package init() {
+        var retryCount = 0
+        resolve = { (host) throws(Failure) in
+            while retryCount < 30 {
+                if let address = try? NameResolver.address(of: host) { return address }
+                retryCount += 1
+                Pause.sleep(nanoseconds: 1_000_000_000)
+            }
+            return try NameResolver.address(of: host)
+        }
+    }
 
     /// Returns the difference between two lists in etcd's words, or nil if they are equivalent.
     package func difference(_ left: [ServerURL], _ right: [ServerURL]) -> String? {
