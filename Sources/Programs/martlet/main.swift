@@ -1,6 +1,7 @@
 internal import Glibc
 internal import Platform
 
+ProcessDefaults.apply()
 FreedMemory.keepForReuse()
 guard let arguments = ProcessArguments.values else {
     StandardStream.error.write("martlet: the command-line arguments are unavailable\n")

@@ -3,6 +3,7 @@ internal import Glibc
 internal import OfflineTools
 internal import Platform
 
+ProcessDefaults.apply()
 do {
     let arguments = GoArguments.converted(ProcessArguments.values ?? [])
     var command = try OfflineCommand.parseAsRoot(arguments)

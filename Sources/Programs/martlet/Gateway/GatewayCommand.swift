@@ -35,6 +35,8 @@ enum GatewayCommand {
     }
 
     private static func serve(_ flags: GatewayFlags) throws -> Never {
+        // The first process of a container ignores signals that it does not handle.
+        ProcessSignals.handle { _ in _exit(0) }
         let clock = RealClock()
         let log = Logger(label: "martlet") { _ in ZapLogHandler(level: .info, clock: clock, sink: LogSink()) }
         if !flags.rejections.isEmpty {

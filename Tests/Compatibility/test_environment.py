@@ -1,0 +1,106 @@
+"""Behaviour that etcd receives from Go's runtime and its `net` package."""
+import contextlib
+import os
+import pathlib
+import resource
+import signal
+import socket
+import subprocess
+import threading
+
+import pytest
+
+from support.checks import check
+from support.cluster import Cluster, Location, Settings
+from support.servers import MARTLETUTL, SERVER, Server, free_port, wait_until
+
+
+def test_the_limit_of_open_files_is_raised():
+    server = Server()
+    server.command[:0] = ["sh", "-c", 'ulimit -S -n 300 && exec "$@"', "sh"]
+    with server:
+        soft, hard = resource.prlimit(server.process.pid, resource.RLIMIT_NOFILE)
+    check("the soft limit is the hard one", soft == hard, (soft, hard))
+
+
+def test_signals_without_a_meaning_are_ignored():
+    with Server() as server, server.client() as client:
+        for number in (signal.SIGUSR1, signal.SIGUSR2, signal.SIGALRM, signal.SIGXCPU, signal.SIGXFSZ):
+            server.process.send_signal(number)
+        check("the member continues", not client.rejection("KV/Put", key=b"k"))
+
+
+def test_closed_standard_streams():
+    with Server() as server:
+        server.stop()
+        subprocess.run(["sh", "-c", '"$@" >&- 2>&-', "sh", MARTLETUTL, "defrag", "--data-dir", server.data], check=True)
+        files = [path for path in pathlib.Path(server.path("snap")).iterdir() if b"defragment" in path.read_bytes()]
+    check("no file receives the log", not files, files)
+
+
+def test_the_gateway_as_the_first_process():
+    command = ["unshare", "--pid", "--fork", "--kill-child", SERVER, "gateway", "start", f"--listen-addr=127.0.0.1:{free_port()}"]
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as parent:
+        assert "ready to proxy" in parent.stderr.readline()
+        os.kill(int(pathlib.Path(f"/proc/{parent.pid}/task/{parent.pid}/children").read_text(encoding="ascii")), signal.SIGTERM)
+        check("SIGTERM ends it", wait_until(lambda: parent.poll() is not None, 10))
+        parent.kill()
+
+
+class NameServer:
+    """Resolves every name to 127.0.0.1, except for the first labels in `silent` and `unknown`. Also chooses the addresses of members."""
+
+    def __init__(self, connection):
+        self.connection, self.silent, self.unknown, self.denial_count = connection, set(), set(), 0
+
+    def location(self, number):
+        port = free_port()
+        return Location(f"127.0.0.1:{free_port()}", f"127.0.0.1:{port}", f"m{number}.etcd.test:{port}")
+
+    def serve(self):
+        """RFC 1035, section 4.1."""
+        with contextlib.suppress(OSError):
+            while (received := self.connection.recvfrom(512))[0]:
+                query, client = received
+                label, question = query[13:13 + query[12]], query[12:query.index(0, 12) + 5]
+                is_known = label not in self.unknown
+                answer = b"\xc0\x0c\0\1\0\1\0\0\0\5\0\4\x7f\0\0\1" if is_known and question[-3] == 1 else b""
+                self.denial_count += not is_known
+                if label not in self.silent:
+                    header = query[:2] + bytes([0x85, 0x80 if is_known else 0x83, 0, 1, 0, bool(answer)]) + bytes(4)
+                    self.connection.sendto(header + question + answer, client)
+
+
+@pytest.fixture(name="names")
+def names_fixture(tmp_path):
+    (tmp_path / "resolv.conf").write_text("nameserver 127.0.0.1\noptions timeout:30\n")
+    subprocess.run(["mount", "--bind", tmp_path / "resolv.conf", "/etc/resolv.conf"], check=True)
+    with socket.socket(type=socket.SOCK_DGRAM) as connection:
+        connection.bind(("127.0.0.1", 53))
+        names = NameServer(connection)
+        threading.Thread(target=names.serve, daemon=True).start()
+        yield names
+        with contextlib.suppress(OSError):
+            connection.shutdown(socket.SHUT_RDWR)  # ends the thread's wait
+    subprocess.run(["umount", "/etc/resolv.conf"], check=True)
+
+
+def test_a_name_without_a_response(names):
+    names.silent.add(b"m3")
+    with contextlib.closing(Cluster(["martlet"] * 3, Settings(), names)) as cluster:
+        for member in cluster.members[:2]:
+            member.launch()
+        with cluster.members[0].client() as client:
+            check("the other two members form a quorum", wait_until(lambda: not client.rejection("KV/Put", timeout=1, key=b"k"), 25))
+
+
+def test_a_name_that_appears_after_the_start(names):
+    names.unknown.add(b"m1")
+    with contextlib.closing(Cluster(["martlet"], Settings(), names)) as cluster:
+        member = cluster.members[0]
+        member.extra = ["--initial-advertise-peer-urls", "http://" + member.location.peer]
+        member.launch()
+        assert wait_until(lambda: names.denial_count >= 2)
+        names.unknown.clear()
+        with member.client() as client:
+            check("the member starts", wait_until(lambda: not client.rejection("KV/Put", timeout=1, key=b"k"), 15), member.log_tail())
