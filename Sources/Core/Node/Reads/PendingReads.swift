@@ -39,7 +39,7 @@ struct PendingReads {
     }
 
     /// All reads. The queues below keep the key of a cancelled read until its turn.
-    private var reads: [Key: Read] = [:]
+    private var readsByKey: [Key: Read] = [:]
     private var otherCount: UInt64 = 0
     /// Reads that arrived after the last request for a read index.
     private var arrived: [Waiting] = []
@@ -77,7 +77,7 @@ struct PendingReads {
     mutating func add(_ read: Read, for token: RequestToken?, deadline: UInt64) {
         if token == nil { otherCount += 1 }
         let key = token.map(Key.request) ?? .other(otherCount)
-        reads[key] = read
+        readsByKey[key] = read
         var index = arrived.count
         // Only a read that has already waited elsewhere can have an earlier deadline than the previous ones.
         while index > 0, arrived[index - 1].deadline > deadline { index -= 1 }
@@ -85,11 +85,11 @@ struct PendingReads {
     }
 
     /// Removes the read of a request, if it has one.
-    mutating func cancel(_ token: RequestToken) { reads[.request(token)] = nil }
+    mutating func cancel(_ token: RequestToken) { readsByKey[.request(token)] = nil }
 
     /// Removes and returns the reads that have not been cancelled.
     private mutating func take(_ waiting: [Waiting]) -> [Read] {
-        waiting.compactMap { reads.removeValue(forKey: $0.key) }
+        waiting.compactMap { readsByKey.removeValue(forKey: $0.key) }
     }
 
     /// Records a request for a read index: a new one for all arrived reads, or a retry.
