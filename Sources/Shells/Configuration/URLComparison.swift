@@ -8,15 +8,19 @@ package struct URLComparison {
     /// Returns the first address of a host.
     package var resolve: (_ host: String) throws(Failure) -> String
 
-    /// Creates a comparison that repeats failed lookups after a second, 30 times in total. In Kubernetes, the name of a new pod
+    /// Creates a comparison that repeats failed lookups until 30 s after its first lookup. In Kubernetes, the name of a new pod
     /// can appear after its start.
-    package init() {
-        var retryCount = 0
+    ///
+    /// - Parameter isCancelled: Returns true to end the wait.
+    package init(isCancelled: @escaping () -> Bool = { false }) {
+        let (clock, second): (RealClock, UInt64) = (RealClock(), 1_000_000_000)
+        var firstLookup: UInt64?
         resolve = { (host) throws(Failure) in
-            while retryCount < 30 {
+            let start = firstLookup ?? clock.monotonicNanoseconds()
+            firstLookup = start
+            while clock.monotonicNanoseconds() - start < 30 * second, !isCancelled() {
                 if let address = try? NameResolver.address(of: host) { return address }
-                retryCount += 1
-                Pause.sleep(nanoseconds: 1_000_000_000)
+                Pause.sleep(nanoseconds: second)
             }
             return try NameResolver.address(of: host)
         }

@@ -193,7 +193,8 @@ extension Server {
             running: PeerCluster(settings: peers),
             openRegistry: { [self] registry in
                 try EtcdRegistryStore(registry) { self.state.withLock(\.isShutdownRequested) }
-            }, services: ServiceDiscovery(log: log), log: log)
+            }, services: ServiceDiscovery(log: log),
+            urls: URLComparison { [self] in state.withLock(\.isShutdownRequested) }, log: log)
         try bootstrap.prepare(&settings)
         if try SnapshotRestore.createSeparateLog(for: settings, on: disk) {
             log.warning(

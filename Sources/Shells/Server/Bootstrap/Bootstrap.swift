@@ -128,11 +128,16 @@ struct Bootstrap {
         var rest = cluster.members
         for member in members {
             var last: String?
-            let index = rest.firstIndex { entry in
-                let theirs = member.peerURLs.compactMap { try? ServerURL($0.text) }
-                last = theirs.count == member.peerURLs.count ? urls.difference(theirs, entry.urls) : "a malformed URL"
-                return last == nil
-            }
+            // Equal texts need no lookup, which could wait for the name of a dead member.
+            let equal = rest.firstIndex { $0.urls.map(\.text).sorted() == member.peerURLs.map(\.text).sorted() }
+            let index =
+                equal
+                ?? rest.firstIndex { entry in
+                    let theirs = member.peerURLs.compactMap { try? ServerURL($0.text) }
+                    last =
+                        theirs.count == member.peerURLs.count ? urls.difference(theirs, entry.urls) : "a malformed URL"
+                    return last == nil
+                }
             guard let index else {
                 let texts = member.peerURLs.map(\.text).joined(separator: " ")
                 throw BootstrapError(
