@@ -230,7 +230,7 @@ let package = Package(
             ]),
         shell(
             "Gateway",
-            [.product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio")]),
+            ["HTTP", .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio")]),
         shell("EtcdClient", ["Certificates", "EtcdMessages", "GRPCCore", "Primitives"]),
 
         shell(

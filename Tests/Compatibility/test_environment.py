@@ -5,11 +5,13 @@ import pathlib
 import resource
 import signal
 import socket
+import ssl
 import subprocess
 import threading
 
 import pytest
 
+from support.certificates import Authority, context
 from support.checks import check
 from support.cluster import Cluster, Location, Settings
 from support.servers import MARTLETUTL, SERVER, Server, free_port, wait_until
@@ -25,7 +27,7 @@ def test_the_limit_of_open_files_is_raised():
 
 def test_signals_without_a_meaning_are_ignored():
     with Server() as server, server.client() as client:
-        for number in (signal.SIGUSR1, signal.SIGUSR2, signal.SIGALRM, signal.SIGXCPU, signal.SIGXFSZ):
+        for number in (signal.SIGUSR1, signal.SIGUSR2, signal.SIGALRM, signal.SIGXCPU, signal.SIGXFSZ, signal.SIGRTMAX):
             server.process.send_signal(number)
         check("the member continues", not client.rejection("KV/Put", key=b"k"))
 
@@ -104,3 +106,37 @@ def test_a_name_that_appears_after_the_start(names):
         names.unknown.clear()
         with member.client() as client:
             check("the member starts", wait_until(lambda: not client.rejection("KV/Put", timeout=1, key=b"k"), 15), member.log_tail())
+
+
+def test_a_shutdown_ends_the_wait_for_a_name(names):
+    names.unknown.add(b"m1")
+    with contextlib.closing(Cluster(["martlet"], Settings(), names)) as cluster:
+        member = cluster.members[0]
+        member.extra = ["--initial-advertise-peer-urls", "http://" + member.location.peer]
+        member.launch()
+        assert wait_until(lambda: names.denial_count >= 2)
+        member.process.terminate()
+        check("the process ends", wait_until(lambda: not member.alive(), 15))
+
+
+def test_peers_whose_address_has_no_response(names, tmp_path):
+    names.silent.add(b"77")
+    authority, url = Authority(str(tmp_path)), f"https://127.0.0.1:{(port := free_port())}"
+    pair = authority.issue("member")
+    tls = context(authority.certificate, *pair)
+    flags = ["--listen-peer-urls", url, "--peer-cert-file", pair[0], "--peer-key-file", pair[1], "--peer-trusted-ca-file", authority.certificate]
+    with Server(flags=flags, peer_url=url) as server, contextlib.ExitStack() as stack:
+        before = len(os.listdir(f"/proc/{server.process.pid}/task"))
+        connections = []
+        for _ in range(100):
+            with contextlib.suppress(ssl.SSLError):
+                plain = socket.create_connection(("127.0.0.1", port), 10, ("127.0.0.77", 0))
+                connections.append(stack.enter_context(tls.wrap_socket(plain, server_hostname="localhost")))
+        count = len(os.listdir(f"/proc/{server.process.pid}/task")) - before
+        check("the connections share a thread", 0 < count < 10, count)
+        before = server.memory("VmHWM")
+        connections[0].settimeout(2)
+        with contextlib.suppress(OSError):
+            connections[0].sendall(bytes(100 << 20))
+        growth = server.memory("VmHWM") - before >> 20
+        check("input is not buffered during the lookup", growth < 20, f"{growth} MB")

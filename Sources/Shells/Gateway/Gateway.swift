@@ -1,3 +1,4 @@
+internal import HTTP
 internal import NIOCore
 internal import NIOPosix
 internal import Synchronization
@@ -80,6 +81,7 @@ package final class Gateway: Sendable {
 
     private func dial(_ endpoint: GatewayEndpoint, on loop: any EventLoop) -> EventLoopFuture<any Channel> {
         ClientBootstrap(group: loop)
+            .resolvingIndependently(on: loop)
             .channelOption(.autoRead, value: false)
             .channelOption(.socketOption(.so_keepalive), value: 1)
             .channelOption(.socketOption(.tcp_nodelay), value: 1)

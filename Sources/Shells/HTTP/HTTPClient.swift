@@ -125,7 +125,7 @@ package final class HTTPClient {
         case .host(let host, let port):
             // Only host names need a lookup, which runs on another thread.
             guard let address = try? SocketAddress(ipAddress: host, port: port) else {
-                return bootstrap.resolver(HostResolver(eventLoop: eventLoop)).connect(host: host, port: port)
+                return bootstrap.resolvingIndependently(on: eventLoop).connect(host: host, port: port)
             }
             return bootstrap.connect(to: address).flatMapErrorThrowing {
                 throw HTTPClientError.connect("\(host.contains(":") ? "[\(host)]" : host):\(port)", $0)

@@ -88,6 +88,7 @@ package final class TLSHandlers: Sendable {
         let context = try NIOSSLContext(configuration: configuration)
         let observer = HandshakeObserver(reportRejection: role == .server ? store.reportRejection : nil)
         let rejection = observer.rejection
+        try pipeline.addHandler(observer.inputLimit)
         switch role {
         case .server:
             let bound = NIOLoopBound(observer, eventLoop: pipeline.eventLoop)
@@ -97,9 +98,7 @@ package final class TLSHandlers: Sendable {
                 guard reason == nil, certificates.checksClientAddress, let leaf = chain.first,
                     let address = bound.value.address?.ipAddress
                 else { return rejection.complete(promise, reason) }
-                startThread(name: "client-name") {
-                    rejection.complete(promise, ClientAddress.rejection(of: leaf, from: address))
-                }
+                ClientAddress.check(leaf, from: address) { rejection.complete(promise, $0) }
             }
             try pipeline.addHandler(handler)
         case .client:

@@ -63,6 +63,13 @@ final class Monitor: @unchecked Sendable {
 ///
 /// - Parameter name: the name shown by debuggers and `ps`. It is truncated to 15 bytes.
 package func startThread(name: String, _ body: @escaping @Sendable () -> Void) {
+    let error = createThread(name: name, body)
+    // The server needs only a few threads and cannot run without them.
+    assertAlways(error == 0, "failed to create a thread: \(SystemError.text(error))")
+}
+
+/// Starts a thread like `startThread`, and returns 0 or the system's error number.
+func createThread(name: String, _ body: @escaping @Sendable () -> Void) -> Int32 {
     final class Start: Sendable {
         let name: String
         let body: @Sendable () -> Void
@@ -83,7 +90,6 @@ package func startThread(name: String, _ body: @escaping @Sendable () -> Void) {
             start.body()
             return nil
         }, start.toOpaque())
-    // The server needs only a few threads and cannot run without them.
-    assertAlways(result == 0, "failed to create a thread: \(SystemError.text(result))")
-    pthread_detach(thread)
+    if result == 0 { pthread_detach(thread) } else { unsafe start.release() }
+    return result
 }

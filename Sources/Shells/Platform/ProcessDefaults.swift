@@ -7,7 +7,9 @@ package enum ProcessDefaults {
         openStandardStreams()
         raiseFileLimit()
         // Tools for log rotation send the first two. Without SIGXFSZ, a write above the limit returns an error.
-        for number in [SIGUSR1, SIGUSR2, SIGALRM, SIGVTALRM, SIGXCPU, SIGXFSZ, SIGIO, SIGPWR] {
+        for number in Array(__libc_current_sigrtmin()...__libc_current_sigrtmax()) + [
+            SIGUSR1, SIGUSR2, SIGALRM, SIGVTALRM, SIGXCPU, SIGXFSZ, SIGIO, SIGPWR,
+        ] {
             signal(number, SIG_IGN)
         }
     }
