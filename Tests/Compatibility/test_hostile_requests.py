@@ -47,7 +47,6 @@ def test_request_after_an_upgrade(server):
 
 
 def test_input_after_a_rejected_upgrade_over_tls(tmp_path):
-    """TLS delivers input until the client confirms the server's close."""
     upgrade = b"GET /v3/watch HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: upgrade\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: YQ==\r\n\r\n"
     authority = Authority(str(tmp_path))
     pair = authority.issue("server")
@@ -56,9 +55,45 @@ def test_input_after_a_rejected_upgrade_over_tls(tmp_path):
         with tls.wrap_socket(socket.create_connection(server.endpoint.split(":"), 10), server_hostname="localhost") as connection:
             connection.sendall(upgrade + b"x")
             check("the server closes the connection", connection.recv(1) == b"")
-            connection.sendall(b"y")
+            with contextlib.suppress(OSError):
+                connection.sendall(b"y")
             with HTTPClient(server.endpoint, tls=tls) as client:
                 check("the member continues", client.request("GET", "/version")[0] == 200)
+
+
+def test_input_after_the_close_of_tls(tmp_path):
+    authority = Authority(str(tmp_path))
+    pair = authority.issue("server")
+    tls = context(authority.certificate, *pair)
+    with Server(flags=["--cert-file", pair[0], "--key-file", pair[1]], credentials=credentials(authority.certificate)) as server:
+        before = server.memory("VmHWM")
+        with tls.wrap_socket(socket.create_connection(server.endpoint.split(":"), 10), server_hostname="localhost") as connection:
+            connection.sendall(b"GET /version HTTP/1.0\r\n\r\n")
+            time.sleep(0.8)  # the server has closed its side completely
+            with contextlib.suppress(OSError):
+                while connection.recv(4096):
+                    pass
+                connection.unwrap().sendall(bytes(100 << 20))
+        growth = server.memory("VmHWM") - before >> 20
+        check("input after close_notify is not buffered", growth < 30, f"{growth} MB")
+
+
+def test_a_failed_write_of_close_notify(tmp_path):
+    """The client disappears without a FIN, so that the response causes a reset. The server then reads the remaining input."""
+    authority = Authority(str(tmp_path))
+    pair = authority.issue("server")
+    with Server(flags=["--cert-file", pair[0], "--key-file", pair[1]], credentials=credentials(authority.certificate)) as server:
+        with HTTPClient(server.endpoint, tls=context(authority.certificate, *pair)) as client:
+            for _ in range(2):  # the server's receive buffer grows
+                client.request("POST", "/v3/kv/range", '{"key":"YQ=="}'.rjust(1_000_000))
+            client.call("lock/lock", name=b64(b"l"), lease=client.call("lease/grant", TTL=2)["ID"])
+            body, connection = json.dumps({"name": b64(b"l")}), client.connection.sock
+            connection.sendall(f"POST /v3/lock/lock HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
+            time.sleep(0.1)
+            connection.sendall(bytes(250 << 10))
+            time.sleep(0.3)
+            connection.setsockopt(socket.IPPROTO_TCP, 19, 1)  # TCP_REPAIR
+        check("the member continues", not wait_until(lambda: not server.alive(), 9), server.log_tail())
 
 
 def test_reset_before_the_continue_response():

@@ -6,8 +6,7 @@ internal import NIOCore
 /// Pipelined requests that wait take many times as much memory when they are decoded. A read from the socket can return
 /// 64 KiB. After the client's FIN, SwiftNIO even reads the whole receive buffer without a request.
 ///
-/// No input passes after a close. TLS continues to deliver input until the client confirms the close, when the later handlers
-/// have already dropped some input or removed the decoder.
+/// No input passes after a close, because the later handlers may have dropped some input or removed the decoder.
 final class InputChunker: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer

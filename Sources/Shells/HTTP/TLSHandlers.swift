@@ -88,7 +88,8 @@ package final class TLSHandlers: Sendable {
         let context = try NIOSSLContext(configuration: configuration)
         let observer = HandshakeObserver(reportRejection: role == .server ? store.reportRejection : nil)
         let rejection = observer.rejection
-        try pipeline.addHandler(observer.inputLimit)
+        let input = TLSInputGuard()
+        try pipeline.addHandler(input)
         switch role {
         case .server:
             let bound = NIOLoopBound(observer, eventLoop: pipeline.eventLoop)
@@ -110,7 +111,7 @@ package final class TLSHandlers: Sendable {
             }
             try pipeline.addHandler(handler)
         }
-        try pipeline.addHandler(observer)
+        try pipeline.addHandlers([TLSCloseGuard(input), observer])
     }
 }
 
