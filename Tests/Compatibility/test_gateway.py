@@ -16,7 +16,8 @@ class Gateway:
     def __init__(self, *flags):
         self.port = free_port()
         self.log = tempfile.NamedTemporaryFile(prefix="martlet-gateway-")
-        self.process = subprocess.Popen([SERVER, "gateway", "start", f"--listen-addr=127.0.0.1:{self.port}", *flags],
+        # As in a container, the process may not administer the network.
+        self.process = subprocess.Popen(["setpriv", "--bounding-set=-net_admin", SERVER, "gateway", "start", f"--listen-addr=127.0.0.1:{self.port}", *flags],
                                         stderr=self.log, env=environment())
 
     def wait(self, message, seconds=10):

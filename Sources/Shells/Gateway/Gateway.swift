@@ -44,7 +44,7 @@ package final class Gateway: Sendable {
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelOption(.autoRead, value: false)
             .childChannelOption(.socketOption(.so_keepalive), value: 1)
-            .childChannelOption(.socketOption(.tcp_nodelay), value: 1)
+            .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelInitializer { [self] client in connect(client) }
             .bind(host: host, port: Int(port)).wait()
         let interval = TimeAmount.nanoseconds(retryNanoseconds)
@@ -84,7 +84,7 @@ package final class Gateway: Sendable {
             .resolvingIndependently(on: loop)
             .channelOption(.autoRead, value: false)
             .channelOption(.socketOption(.so_keepalive), value: 1)
-            .channelOption(.socketOption(.tcp_nodelay), value: 1)
+            .channelOption(.tcpOption(.tcp_nodelay), value: 1)
             .connect(host: endpoint.host, port: Int(endpoint.port))
     }
 
