@@ -39,10 +39,10 @@ extension Cluster {
         setConfState(image.confState)
     }
 
-    /// Returns whether the store contains something that a change after an image would explain. Outdated records can look the
+    /// Returns whether the store's members or version may have changed after an image. Outdated records can look the
     /// same.
     ///
-    /// - Parameter owner: The member that has written both.
+    /// - Parameter owner: The member that has written the store and the image.
     package func mayBeNewer(than image: MembershipImage, of owner: MemberID) -> Bool {
         // A configuration without its owner is that of the cluster before a restore. Any change would have replaced it.
         if confState.voters.contains(owner.rawValue), !confState.hasSameMembers(as: image.confState) { return true }

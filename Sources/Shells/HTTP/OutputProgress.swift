@@ -1,8 +1,8 @@
 internal import NIOCore
 
-/// Distinguishes a slow client from one that has stopped reading, by the output that the socket has not accepted yet.
+/// The progress of a connection's unsent output. It distinguishes a slow client from a stalled client.
 ///
-/// The promises of writes cannot show this progress: TLS completes those of one flush together.
+/// The promises of writes cannot show this progress: TLS completes all promises of one flush together.
 struct OutputProgress {
     private let period: TimeAmount
     private var unsentByteCount = 0
@@ -10,7 +10,7 @@ struct OutputProgress {
 
     init(_ settings: HTTPServerSettings) { period = .milliseconds(settings.stalledOutputMilliseconds) }
 
-    /// Samples a channel's output. Returns true if some is unsent, and its size has changed within the permitted period.
+    /// Samples a channel's output. Returns true if output is unsent, and its size has changed within the permitted period.
     mutating func update(_ channel: any Channel) -> Bool {
         let byteCount = (try? channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
         if byteCount != unsentByteCount { (unsentByteCount, lastChange) = (byteCount, .now()) }

@@ -3,7 +3,7 @@ internal import NIOTLS
 
 /// Limits the encrypted input that reaches SwiftNIO's TLS handler. Used only on its event loop.
 ///
-/// That handler buffers all input while the verification of a certificate waits for a lookup, and after a close. With TLS 1.3, a
+/// The TLS handler buffers all input while the verification of a certificate waits for a lookup, and after a close. With TLS 1.3, a
 /// valid client already sends its request during the verification, so the socket is then paused instead of being closed.
 final class TLSInputGuard: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
@@ -55,7 +55,7 @@ final class TLSInputGuard: ChannelDuplexHandler {
 /// Follows SwiftNIO's TLS handler, and closes a connection like Go: it sends `close_notify` once, and does not wait for the other
 /// side's. Used only on its event loop.
 ///
-/// That handler would wait for 5 s. It traps at their end if the close was requested during the close of the output, which a
+/// The TLS handler would wait for 5 s. It traps after this wait if the close was requested during the close of the output, which a
 /// failed write of `close_notify` can cause.
 final class TLSCloseGuard: ChannelDuplexHandler {
     typealias InboundIn = NIOAny

@@ -6,7 +6,7 @@ package enum ProcessDefaults {
     package static func apply() {
         openStandardStreams()
         raiseFileLimit()
-        // Tools for log rotation send the first two. Without SIGXFSZ, a write above the limit returns an error.
+        // Tools for log rotation send SIGUSR1 or SIGUSR2. If SIGXFSZ is ignored, a write above the limit returns an error.
         for number in Array(__libc_current_sigrtmin()...__libc_current_sigrtmax()) + [
             SIGUSR1, SIGUSR2, SIGALRM, SIGVTALRM, SIGXCPU, SIGXFSZ, SIGIO, SIGPWR,
         ] {

@@ -38,7 +38,7 @@ struct PendingReads {
         var deadline: UInt64
     }
 
-    /// All reads. The queues below keep the key of a cancelled read until its turn.
+    /// All reads. The queues below keep the key of a cancelled read until its index or deadline is reached.
     private var readsByKey: [Key: Read] = [:]
     private var otherCount: UInt64 = 0
     /// Reads that arrived after the last request for a read index.
