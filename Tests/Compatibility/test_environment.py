@@ -96,27 +96,27 @@ def test_a_name_without_a_response(names):
             check("the other two members form a quorum", wait_until(lambda: not client.rejection("KV/Put", timeout=1, key=b"k"), 25))
 
 
-def test_a_name_that_appears_after_the_start(names):
+@pytest.fixture(name="waiting")
+def waiting_fixture(names):
+    """A new member that waits for its own name."""
     names.unknown.add(b"m1")
     with contextlib.closing(Cluster(["martlet"], Settings(), names)) as cluster:
         member = cluster.members[0]
         member.extra = ["--initial-advertise-peer-urls", "http://" + member.location.peer]
         member.launch()
         assert wait_until(lambda: names.denial_count >= 2)
-        names.unknown.clear()
-        with member.client() as client:
-            check("the member starts", wait_until(lambda: not client.rejection("KV/Put", timeout=1, key=b"k"), 15), member.log_tail())
+        yield member
 
 
-def test_a_shutdown_ends_the_wait_for_a_name(names):
-    names.unknown.add(b"m1")
-    with contextlib.closing(Cluster(["martlet"], Settings(), names)) as cluster:
-        member = cluster.members[0]
-        member.extra = ["--initial-advertise-peer-urls", "http://" + member.location.peer]
-        member.launch()
-        assert wait_until(lambda: names.denial_count >= 2)
-        member.process.terminate()
-        check("the process ends", wait_until(lambda: not member.alive(), 15))
+def test_a_name_that_appears_after_the_start(names, waiting):
+    names.unknown.clear()
+    with waiting.client() as client:
+        check("the member starts", wait_until(lambda: not client.rejection("KV/Put", timeout=1, key=b"k"), 15), waiting.log_tail())
+
+
+def test_a_shutdown_ends_the_wait_for_a_name(waiting):
+    waiting.process.terminate()
+    check("the process ends", wait_until(lambda: not waiting.alive(), 15))
 
 
 def test_peers_whose_address_has_no_response(names, tmp_path):
