@@ -1,6 +1,7 @@
-import GRPCCore
 import Primitives
 import Testing
+
+@testable import GRPCCore
 
 /// Connections whose input the core receives in turns.
 @Suite struct InputLimiterTests {
@@ -85,6 +86,25 @@ import Testing
             connection.endWriting()
             #expect(server.wait { $0.ended.count == streams.count })
             #expect(client.call(TestMethod.echo.path, message: [1]) == .success([1]))
+        }
+    }
+
+    /// The next turn waits for the admitted requests. Each one that arrives without being counted lets another one wait in the core.
+    @Test(arguments: [
+        [], [0, 0], HTTP2.frame(type: 9, flags: 0, stream: 1, []),
+    ])
+    func streamsCountAsRequestsHoweverTheirConnectionEnds(ending: Bytes) throws {
+        try withServer { server, _ in
+            let connection = RawConnection(port: server.port)
+            let streams = (0..<300).map { HTTP2.headers(path: TestMethod.echo.path, stream: 2 * $0 + 1) }
+            connection.write(HTTP2.preface + HTTP2.settings + Bytes(streams.joined()) + ending)
+            connection.endWriting()
+            let count = Mutexed(0)
+            let isCounted = server.wait { _ in
+                server.perform { server, _ in count.update { $0 = server.inputLimiter.requestCount } }
+                return count.value == streams.count
+            }
+            #expect(isCounted, "\(count.value) requests")
         }
     }
 

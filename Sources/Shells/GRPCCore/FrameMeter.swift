@@ -117,6 +117,9 @@ struct FrameMeter {
         Backlog(unstartedStreamCount: unstartedStreamCount, headerByteCount: isInHeaderBlock ? headerBlockByteCount : 0)
     }
 
+    /// Number of streams that the client has neither ended nor reset.
+    var openStreamCount: Int { openStreams.count + (lastStream == 0 ? 0 : 1) }
+
     /// True if flow control may be the reason why streams have no message yet.
     var mayBeBlocked: Bool { dataByteCount >= Self.windowByteCount }
 
@@ -190,6 +193,7 @@ struct FrameMeter {
     mutating func resets() -> Bytes {
         if headerByteCount > 0 || skippedByteCount > 0 || isInHeaderBlock { return [] }
         if lastStream != 0 { openStreams.insert(lastStream) }
+        lastStream = 0
         idleFramesPaidAt = 0
         var frames = Bytes()
         for stream in openStreams.sorted() {

@@ -23,6 +23,8 @@ final class LimitedConnection {
 
     deinit {
         limiter.output.closed(descriptor)
+        // The core has ended these streams without frames, and they have arrived at the loop as requests without a message.
+        limiter.admitted(requestCount: meter.openStreamCount)
         limiter.updateBacklog(from: meter.backlog, to: FrameMeter.Backlog(), mayBeBlocked: false)
     }
 
