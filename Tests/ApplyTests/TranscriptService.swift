@@ -5,6 +5,7 @@ import Foundation
 import Leases
 import MVCC
 import Primitives
+import Testing
 
 /// A minimal implementation of the services for transcripts: validates, proposes and reads like etcd. Instead of a slow
 /// bcrypt hash, it stores passwords with the prefix `h:`.
@@ -100,7 +101,8 @@ final class TranscriptService {
             try RequestChecks.check(request, maxTxnOperations: Limits.maxTxnOperations)
             if RequestChecks.isReadOnly(request) {
                 try auth.check(.operation(.txn(request)), at: .execution, try credentials(line), leases: applier.leases)
-                let response = try applier.mvcc.readOnlyTxn(request)
+                let complete = try applier.mvcc.openTxn(request, budget: .unbounded).response
+                let response = try #require(complete)
                 return EncodedResponse(revision: response.revision, body: response.body)
             }
             return try propose(line, .txn(request)) { $0.txn = request }

@@ -71,7 +71,8 @@ import Testing
             case 42..<62:
                 let request = generator.range()
                 try compare(request, { try bench.range(request) }, { try model.range(request) })
-            case 62..<78: try txn()
+            case 62..<74: try txn()
+            case 74..<78: try readOnlyTxn()
             case 78..<82: try compact()
             case 82..<90: try bench.mvcc.compactionStep(budget: 1 + generator.entropy.below(6))
             case 90..<93: try restart()
@@ -91,13 +92,14 @@ import Testing
 
         func txn() throws {
             let request = generator.txn()
-            try compare(
-                request,
-                {
-                    guard RequestChecks.isReadOnly(request) else { return try bench.txn(request) }
-                    return try TxnResponse(response: bench.mvcc.readOnlyTxn(request))
-                },
-                { try model.txn(request) })
+            try compare(request, { try bench.txn(request) }, { try model.txn(request) })
+        }
+
+        func readOnlyTxn() throws {
+            let request = generator.readOnlyTxn()
+            let budget = RangeBudget(
+                byteCount: generator.entropy.pick([1, 50, .max]), keyCount: generator.entropy.pick([1, 3, 20, .max]))
+            try compare(request, { try bench.readOnlyTxn(request, budget: budget) }, { try model.txn(request) })
         }
 
         /// Executes a range in slices of one key, with other requests in between.

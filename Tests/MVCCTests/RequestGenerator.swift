@@ -106,6 +106,20 @@ struct RequestGenerator {
         return request
     }
 
+    mutating func readOnlyTxn() -> TxnRequest {
+        var request = TxnRequest()
+        request.compare = (0..<entropy.below(4)).map { _ in compare() }
+        request.success = (0..<entropy.below(5)).map { _ in rangeOperation() }
+        request.failure = (0..<entropy.below(4)).map { _ in rangeOperation() }
+        return request
+    }
+
+    private mutating func rangeOperation() -> RequestOp {
+        var operation = RequestOp()
+        operation.request = .range(range())
+        return operation
+    }
+
     private mutating func operation(depth: Int) -> RequestOp {
         var operation = RequestOp()
         switch entropy.below(depth > 0 ? 11 : 9) {

@@ -98,6 +98,17 @@ final class Bench {
         try TxnResponse(response: try mvcc.txn(request, leases: leases))
     }
 
+    /// Executes a read-only transaction in slices.
+    func readOnlyTxn(_ request: TxnRequest, budget: RangeBudget = .slice) throws -> TxnResponse {
+        let cursor = try mvcc.openTxn(request, budget: budget)
+        if let response = cursor.response { return try TxnResponse(response: response) }
+        let pinned = mvcc.pin(cursor)
+        defer { mvcc.release(pinned) }
+        while try !pinned.step(budget: budget) {}
+        let response = pinned.cursor.response
+        return try TxnResponse(response: #require(response))
+    }
+
     /// Compacts the store, and waits until the compaction is finished.
     func compact(_ revision: Int64, budget: Int = 1000) throws {
         _ = try mvcc.compact(to: revision)

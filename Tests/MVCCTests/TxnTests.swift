@@ -202,15 +202,25 @@ extension Compare {
         #expect(try bench.range("deep", to: "").count == 1)
     }
 
+    @Test(arguments: [RangeBudget.unbounded, RangeBudget(byteCount: 1, keyCount: 1)])
+    func aReadOnlyTransactionIsCountedOnce(budget: RangeBudget) throws {
+        let bench = try Bench()
+        try bench.put("a")
+        let before = bench.mvcc.counts
+        _ = try bench.readOnlyTxn(TxnRequest([.absent("b")], [.range("a"), .range("b")]), budget: budget)
+        #expect(bench.mvcc.counts.rangeCount == before.rangeCount + 3)
+        #expect(bench.mvcc.counts.txnCount == before.txnCount + 1)
+    }
+
     @Test func readOnlyTransactionsHaveTheSameResponse() throws {
         let bench = try Bench()
         try bench.put("a")
         let request = TxnRequest([.absent("a")], [], else: [.range("a"), .range("b") { $0.revision = 1 }])
-        let response = try TxnResponse(response: bench.mvcc.readOnlyTxn(request))
+        let response = try bench.readOnlyTxn(request)
         #expect(response == (try bench.txn(request)))
         #expect(!response.succeeded && response.responses.count == 2)
         #expect(throws: MVCCError.etcd(.futureRev)) {
-            try bench.mvcc.readOnlyTxn(TxnRequest([], [.range("a") { $0.revision = 3 }]))
+            try bench.readOnlyTxn(TxnRequest([], [.range("a") { $0.revision = 3 }]))
         }
     }
 }

@@ -81,6 +81,8 @@
     case readIndexNumberReused
     /// The shell executes every read as a serializable one (rule 8).
     case readsAreNotConfirmed
+    /// A compare of a range in a read-only transaction ignores the keys after its first slice.
+    case compareEndsWithSlice
 
     // MARK: Watches
 

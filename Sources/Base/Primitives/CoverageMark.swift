@@ -75,6 +75,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case nodeReadIndexRetried
     /// Pending reads failed because the leader changed.
     case nodeReadsFailedAtLeaderChange
+    /// A long read-only transaction waited for another one.
+    case nodeLongTxnWaited
     /// A former leader stopped revoking leases.
     case nodeLeaseClockStopped
     /// A renewal arrived after its lease had expired.

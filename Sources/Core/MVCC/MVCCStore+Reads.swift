@@ -4,10 +4,6 @@ internal import Store
 
 /// Range reads (etcd v3.6 `server/etcdserver/txn/range.go`, `server/storage/mvcc/kvstore_txn.go`).
 extension MVCCStore {
-    /// Maximum number of index entries to examine for the count of a range at a past revision, which takes about as long
-    /// as a slice. Beyond it, the read counts the keys in its slices.
-    private static let countBudget = 32 * 1024
-
     /// Starts a range read at the requested revision, or at the current one if the request has none.
     ///
     /// - Throws: `FutureRev` or `Compacted`.
@@ -22,16 +18,8 @@ extension MVCCStore {
     func openRange(_ request: RangeRequest, current: Int64) throws(MVCCError) -> RangeCursor {
         counts.rangeCount &+= 1
         guard request.revision <= current else { throw .etcd(.futureRev) }
-        let revision = request.revision <= 0 ? current : request.revision
-        guard revision >= compactedRevision else { throw .etcd(.compacted) }
-        var totalCount: Int64?
-        // A single key needs no separate count: the read itself counts it.
-        if !request.rangeEnd.isEmpty {
-            let range = KeyRange(request)
-            totalCount = index.liveCount(from: range.lower, to: range.upper, at: revision, budget: Self.countBudget).map
-            { Int64($0) }
-        }
-        return RangeCursor(request, revision: revision, headerRevision: current, totalCount: totalCount)
+        guard request.revision <= 0 || request.revision >= compactedRevision else { throw .etcd(.compacted) }
+        return open(request, current: current)
     }
 
     /// Executes one slice of a range read.

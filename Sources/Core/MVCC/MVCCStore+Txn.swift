@@ -1,6 +1,5 @@
 package import EtcdMessages
 internal import Primitives
-internal import Store
 
 /// Transactions (etcd v3.6 `server/etcdserver/txn/txn.go`). Execution has three phases:
 ///
@@ -9,24 +8,6 @@ internal import Store
 /// 2. Check all operations on the chosen branches against the same state.
 /// 3. Execute the operations.
 extension MVCCStore {
-    /// Executes a transaction that contains only ranges.
-    ///
-    /// - Throws: `FutureRev` or `Compacted`.
-    package func readOnlyTxn(_ request: TxnRequest) throws(MVCCError) -> EncodedResponse {
-        assertAlways(RequestChecks.isReadOnly(request), "the transaction is read-only")
-        let start = counts.beginTransaction()
-        defer { counts.endTransaction(begunAt: start) }
-        let path = try decide(request)
-        let operations = request.operations(succeeded: path.succeeded)
-        for case .range(let range)? in operations.map(\.request) { try checkWithinTxn(range) }
-        var body = Self.beginTxnBody(succeeded: path.succeeded)
-        for case .range(let range)? in operations.map(\.request) {
-            let response = try self.range(range, current: currentRevision)
-            Self.appendResponse(1, revision: response.revision, body: response.body, to: &body)
-        }
-        return EncodedResponse(revision: currentRevision, body: body)
-    }
-
     /// Executes a transaction.
     ///
     /// - Parameter returnsRecords: False to skip the ranges, and to omit the previous records from the response. The ranges
@@ -98,55 +79,22 @@ extension MVCCStore {
         return path
     }
 
-    /// Returns whether every live key in the compare's range satisfies the compare. If the range has no live key, the
-    /// compare sees a key whose numbers are all 0; a compare of values then always fails.
     private func holds(_ compare: Compare) throws(MVCCError) -> Bool {
         counts.rangeCount &+= 1
-        let range = KeyRange(key: compare.key, rangeEnd: compare.rangeEnd)
-        var hasLiveKey = false
-        var allSatisfied = true
-        try index.visit(from: range.lower, to: range.upper) { (leaf, position) throws(MVCCError) in
-            let entry = leaf.entries[position]
-            guard entry.isLive else { return true }
-            hasLiveKey = true
-            allSatisfied = compare.accepts(try order(of: entry, to: compare))
-            return allSatisfied
-        }
-        if hasLiveKey { return allSatisfied }
-        return compare.target == .value ? false : compare.accepts(Self.order(0, compare.operandNumber))
+        try reverifyRecord(of: compare)
+        var cursor = CompareCursor(compare)
+        var budget = RemainingBudget(.unbounded, bodyByteCount: 0)
+        guard let holds = try advance(&cursor, &budget) else { unreachable("an unbounded budget is spent") }
+        return holds
     }
 
-    /// Compares the stored value with the given one: negative if the stored value is less, 0 if both are equal.
-    private func order(of entry: IndexEntry, to compare: Compare) throws(MVCCError) -> Int {
-        // For each key of a range, this would take several times as long as the compare.
-        let readsRecord = compare.target == .value || compare.target == .lease && entry.newest.hasLease
-        if readsRecord, compare.rangeEnd.isEmpty { try reverify(entry.newest) }
-        switch compare.target {
-        case .version: return Self.order(entry.version, compare.operandNumber)
-        case .create: return Self.order(entry.createRevision, compare.operandNumber)
-        case .mod: return Self.order(entry.newest.main, compare.operandNumber)
-        case .lease:
-            let lease = entry.newest.hasLease ? try fields(entry.newest).lease : 0
-            return Self.order(lease, compare.operandNumber)
-        case .value:
-            let operand = compare.operandValue
-            let order = try withRecord(entry.newest) { record in
-                StoredKeyValue(record).map { Self.order(record.extracting($0.value), operand) }
-            }
-            guard let order else { throw .store(.corrupt("a record is not a KeyValue")) }
-            return order
-        default: return 0
-        }
-    }
-
-    private static func order(_ stored: Int64, _ operand: Int64) -> Int {
-        stored == operand ? 0 : (stored < operand ? -1 : 1)
-    }
-
-    private static func order(_ stored: RawSpan, _ operand: Bytes) -> Int {
-        unsafe stored.withUnsafeBytes { left in
-            unsafe operand.withUnsafeBytes { right in unsafe compareBytes(left, right) }
-        }
+    /// Verifies the record that decides a compare of one key. For each key of a range, this would take several times as long
+    /// as the compare.
+    func reverifyRecord(of compare: Compare) throws(MVCCError) {
+        guard compare.target == .value || compare.target == .lease, compare.rangeEnd.isEmpty,
+            let entry = index.find(compare.key), entry.isLive, compare.readsRecord(of: entry)
+        else { return }
+        try reverify(entry.newest)
     }
 
     // MARK: Checks
@@ -191,12 +139,8 @@ extension MVCCStore {
         return mustSimulate
     }
 
-    /// Checks the revision of a range within a transaction. Unlike a standalone range, it is rejected if its revision
-    /// is negative and below the compacted one.
     private func checkWithinTxn(_ request: RangeRequest) throws(MVCCError) {
-        guard request.revision != 0 else { return }
-        guard request.revision <= currentRevision else { throw .etcd(.futureRev) }
-        guard request.revision >= compactedRevision else { throw .etcd(.compacted) }
+        try request.checkWithinTxn(current: currentRevision, compacted: compactedRevision)
     }
 
     /// Executes the writes of a transaction on a copy of the index. This finds a put that keeps the value or lease of a
@@ -263,7 +207,7 @@ extension MVCCStore {
         return body
     }
 
-    private static func beginTxnBody(succeeded: Bool) -> Bytes {
+    static func beginTxnBody(succeeded: Bool) -> Bytes {
         var body: Bytes = []
         if succeeded { body.appendField(2, varint: 1) }
         return body
@@ -273,7 +217,7 @@ extension MVCCStore {
     /// revision; the header of a nested transaction is present but empty.
     ///
     /// - Parameter kind: The field number of the response in `ResponseOp`.
-    private static func appendResponse(_ kind: UInt8, revision: Int64, body content: Bytes, to body: inout Bytes) {
+    static func appendResponse(_ kind: UInt8, revision: Int64, body content: Bytes, to body: inout Bytes) {
         var header: Bytes = []
         if revision != 0 { header.appendField(3, varint: UInt64(bitPattern: revision)) }
         var front: Bytes = []
@@ -296,33 +240,15 @@ struct TxnPath {
 
 extension TxnRequest {
     /// Returns the operations of the chosen branch.
-    fileprivate func operations(succeeded: Bool) -> [RequestOp] { succeeded ? success : failure }
+    func operations(succeeded: Bool) -> [RequestOp] { succeeded ? success : failure }
 }
 
-extension Compare {
-    /// The number to compare with; 0 if the request has no operand that fits the target.
-    fileprivate var operandNumber: Int64 {
-        switch (target, targetUnion) {
-        case (.version, .version(let number)), (.create, .createRevision(let number)),
-            (.mod, .modRevision(let number)), (.lease, .lease(let number)):
-            number
-        default: 0
-        }
-    }
-
-    fileprivate var operandValue: Bytes {
-        if case .value(let value) = targetUnion { value } else { [] }
-    }
-
-    /// Returns whether the request's comparison operator accepts `order`, the result of comparing the stored value with
-    /// the given one.
-    fileprivate func accepts(_ order: Int) -> Bool {
-        switch result {
-        case .equal: order == 0
-        case .notEqual: order != 0
-        case .greater: order > 0
-        case .less: order < 0
-        default: true
-        }
+extension RangeRequest {
+    /// Checks the revision of a range within a transaction. Unlike a standalone range, it is rejected if its revision
+    /// is negative and below the compacted one.
+    func checkWithinTxn(current: Int64, compacted: Int64) throws(MVCCError) {
+        guard revision != 0 else { return }
+        guard revision <= current else { throw .etcd(.futureRev) }
+        guard revision >= compacted else { throw .etcd(.compacted) }
     }
 }

@@ -16,9 +16,34 @@ protocol RangeSource: AnyObject {
 }
 
 extension RangeSource {
+    /// Maximum number of index entries to examine for the count of a range at a past revision, which takes about as long
+    /// as a slice. Beyond it, the read counts the keys in its slices.
+    private static var countBudget: Int { 32 * 1024 }
+
+    /// Starts a range read at the requested revision, which must be readable, or at `current` if the request has none.
+    ///
+    /// - Parameter rangeCount: Number of ranges that may start in one slice, and therefore share `countBudget`.
+    func open(_ request: RangeRequest, current: Int64, oneOf rangeCount: Int = 1) -> RangeCursor {
+        let revision = request.revision <= 0 ? current : request.revision
+        var totalCount: Int64?
+        // A single key needs no separate count: the read itself counts it.
+        if !request.rangeEnd.isEmpty {
+            let (range, budget) = (KeyRange(request), Self.countBudget / rangeCount)
+            totalCount = index.liveCount(from: range.lower, to: range.upper, at: revision, budget: budget).map {
+                Int64($0)
+            }
+        }
+        return RangeCursor(request, revision: revision, headerRevision: current, totalCount: totalCount)
+    }
+
     /// Executes one slice of a range read. Returns true if the range is complete.
     func advance(_ cursor: inout RangeCursor, budget: RangeBudget) throws(MVCCError) -> Bool {
         var budget = RemainingBudget(budget, bodyByteCount: cursor.body.count)
+        return try advance(&cursor, &budget)
+    }
+
+    /// Continues a range read with the rest of a slice. Returns true if the range is complete.
+    func advance(_ cursor: inout RangeCursor, _ budget: inout RemainingBudget) throws(MVCCError) -> Bool {
         switch cursor.phase {
         case .streaming: try stream(&cursor, &budget)
         case .gathering: try gather(&cursor, &budget)
@@ -181,7 +206,7 @@ extension RangeSource {
 struct RemainingBudget {
     private var keyCount: Int
     private var recordCount: Int
-    private let greatestBodyByteCount: Int
+    private var greatestBodyByteCount: Int
 
     init(_ budget: RangeBudget, bodyByteCount: Int) {
         keyCount = budget.keyCount
@@ -194,6 +219,8 @@ struct RemainingBudget {
     func isSpent(bodyByteCount: Int) -> Bool {
         keyCount <= 0 || recordCount <= 0 || bodyByteCount >= greatestBodyByteCount
     }
+    /// Accounts for a complete response, after which the next range starts with an empty one.
+    mutating func endBody(byteCount: Int) { greatestBodyByteCount -= byteCount }
     mutating func countKey() { keyCount -= 1 }
     mutating func addRecord() { recordCount -= 1 }
     mutating func readRecord() { keyCount -= RangeBudget.keysPerRecord }

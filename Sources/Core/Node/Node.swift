@@ -185,6 +185,7 @@ package final class Node {
         case .rangeRead(let job, let error): longRanges.read(job, error)
         case .responseReleased(let token): longRanges.released(token)
         case .rangeChunkRead(let job, let error): rangeStreams.read(job, error)
+        case .txnRead(let job, let error): reads.txns.read(job, error)
         case .historyRead(let job, let result): watches.read(job, result)
         case .compactionRead(let scan, let result): compactions.read(scan, result)
         case .prefixesRead(let token, let response): statistics.computed(token, response)

@@ -13,9 +13,10 @@ package enum JobResult: Sendable {
     indirect case snapshotRecorded(SnapshotTiming)
     /// Changes are committed to the backend.
     indirect case committed(BoltCommitter.Outcome, CommitTiming)
-    /// Slices of a range were read, or have failed with this error.
+    /// Slices of a range or a read-only transaction were read, or have failed with this error.
     indirect case rangeRead(RangeJob, MVCCError?)
     indirect case rangeChunkRead(RangeJob, MVCCError?)
+    indirect case txnRead(TxnJob, MVCCError?)
     /// The transport no longer uses a `LargeResponse`.
     case responseReleased(RequestToken)
     /// Past events were searched for watches.

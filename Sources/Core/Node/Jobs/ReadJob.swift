@@ -10,6 +10,7 @@ package enum ReadJob: Sendable {
     case range(RangeJob)
     /// A part of a chunk of a streamed range.
     case rangeChunk(RangeJob)
+    case txn(TxnJob)
     case history(HistoryJob)
     case compaction(CompactionScan)
     case prefixes(RequestToken, KeyStatistics, PrefixesRequest)
@@ -19,7 +20,7 @@ package enum ReadJob: Sendable {
     /// True if the job takes only milliseconds, and may run in any order with other jobs.
     package var isShort: Bool {
         switch self {
-        case .range, .rangeChunk, .history, .compaction: true
+        case .range, .rangeChunk, .txn, .history, .compaction: true
         case .prefixes, .hash, .snapshot: false
         }
     }
@@ -31,6 +32,7 @@ package enum ReadJob: Sendable {
         switch self {
         case .range(let job): return .rangeRead(job, job.run())
         case .rangeChunk(let job): return .rangeChunkRead(job, job.run())
+        case .txn(let job): return .txnRead(job, job.run())
         case .history(let job): return .historyRead(job, Result(catching: job.run))
         case .compaction(let scan): return .compactionRead(scan, Result(catching: scan.run))
         case .prefixes(let token, let statistics, let request):
@@ -49,7 +51,7 @@ package enum ReadJob: Sendable {
 package struct RangeJob: Sendable {
     /// Number of slices per job: few enough that other ranges wait only milliseconds, and enough for a typical page of a
     /// Kubernetes list.
-    private static let sliceCount = 16
+    fileprivate static let sliceCount = 16
 
     let token: RequestToken
     let range: PinnedRange
@@ -74,6 +76,23 @@ package struct RangeJob: Sendable {
                 budget.recordCount = maxRecordCount - Int(range.cursor.recordCount)
                 guard budget.recordCount > 0, try !range.step(budget: budget) else { break }
             }
+            return nil
+        } catch {
+            return error
+        }
+    }
+}
+
+/// The next slices of a long read-only transaction.
+package struct TxnJob: Sendable {
+    let token: RequestToken
+    let txn: PinnedTxn
+    let slice: RangeBudget
+
+    /// Reads the slices. Returns nil unless the transaction has failed.
+    fileprivate func run() -> MVCCError? {
+        do throws(MVCCError) {
+            for _ in 0..<RangeJob.sliceCount where try txn.step(budget: slice) { break }
             return nil
         } catch {
             return error

@@ -1,8 +1,26 @@
+internal import Apply
+internal import Auth
+internal import EtcdMessages
 internal import MVCC
 internal import Primitives
 
-/// The end of a range. `start` is its start time, by the stopwatch of `NodeMeasurements`.
+/// The beginning and the end of a range. `start` is its start time, by the stopwatch of `NodeMeasurements`.
 extension NodeState {
+    /// Checks the permissions of a read when it is executed.
+    func checkRead(_ operation: @autoclosure () -> RaftOperation, _ sender: Sender) throws(MVCCError) {
+        do throws(EtcdError) {
+            try check(.operation(operation()), sender)
+            // A signed token can be newer than this member's users and roles (etcd v3.6 `server/etcdserver/v3_server.go`,
+            // `doSerialize`).
+            let auth = applier.auth
+            if auth.isEnabled, case .user(_, let revision?) = sender, revision != auth.revision {
+                throw EtcdError.authOldRevision
+            }
+        } catch {
+            throw .etcd(error)
+        }
+    }
+
     /// Counts a completed range, and reports it if it was slow.
     func measureRange(_ cursor: borrowing RangeCursor, _ token: RequestToken, start: UInt64) {
         if let time = measurements.rangeEnded(succeeded: true, since: start) {

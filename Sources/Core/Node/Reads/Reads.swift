@@ -14,11 +14,13 @@ package final class Reads: Component {
     private let leadership: Leadership
     private var pending = PendingReads()
     private let longRanges: LongRanges
+    let txns: ReadOnlyTxns
 
     init(_ state: NodeState, leadership: Leadership, longRanges: LongRanges) {
         self.longRanges = longRanges
         self.state = state
         self.leadership = leadership
+        txns = ReadOnlyTxns(state)
     }
 
     // MARK: Requests
@@ -37,9 +39,9 @@ package final class Reads: Component {
         _ request: TxnRequest, isSerializable: Bool, from sender: Sender = .anonymous, _ token: RequestToken
     ) {
         if isSerializable {
-            execute(request, from: sender, token)
+            txns.execute(request, from: sender, token)
         } else {
-            afterCommittedEntries(respondingTo: token) { [unowned self] in execute(request, from: sender, token) }
+            afterCommittedEntries(respondingTo: token) { [txns] in txns.execute(request, from: sender, token) }
         }
     }
 
@@ -53,11 +55,14 @@ package final class Reads: Component {
         }
     }
 
-    /// Drops a request that waits for its read index, without a response. Unknown requests are ignored.
+    /// Drops a request that waits for its read index, or a long transaction, without a response. Unknown requests are ignored.
     ///
     /// The limits on requests in progress no longer count a cancelled request. While the leader does not respond or this member
     /// is behind, such requests could therefore fill the memory.
-    package func cancel(_ token: RequestToken) { pending.cancel(token) }
+    package func cancel(_ token: RequestToken) {
+        pending.cancel(token)
+        txns.cancel(token)
+    }
 
     /// Computes the hash of the keys at a revision; 0 is the current one.
     package func hashKV(revision: Int64, _ token: RequestToken) {
@@ -188,7 +193,7 @@ package final class Reads: Component {
     private func start(_ request: RangeRequest, from sender: Sender, _ token: RequestToken) {
         let start = state.measurements.stopwatch()
         do throws(MVCCError) {
-            try check(.range(request), sender)
+            try state.checkRead(.range(request), sender)
             var cursor = try state.mvcc.openRange(request)
             let slice = state.settings.rangeSlice
             var isDone = try state.mvcc.step(&cursor, budget: slice)
@@ -202,30 +207,6 @@ package final class Reads: Component {
             }
         } catch {
             state.rejectRange(token, error, start: start)
-        }
-    }
-
-    /// Checks the permissions of a read when it is executed.
-    private func check(_ operation: @autoclosure () -> RaftOperation, _ sender: Sender) throws(MVCCError) {
-        do throws(EtcdError) {
-            try state.check(.operation(operation()), sender)
-            // A signed token can be newer than this member's users and roles (etcd v3.6 `server/etcdserver/v3_server.go`,
-            // `doSerialize`).
-            let auth = state.applier.auth
-            if auth.isEnabled, case .user(_, let revision?) = sender, revision != auth.revision {
-                throw EtcdError.authOldRevision
-            }
-        } catch {
-            throw .etcd(error)
-        }
-    }
-
-    private func execute(_ request: TxnRequest, from sender: Sender, _ token: RequestToken) {
-        do throws(MVCCError) {
-            try check(.txn(request), sender)
-            state.respond(token, .success(try state.mvcc.readOnlyTxn(request)))
-        } catch {
-            state.reject(token, error.etcdError)
         }
     }
 

@@ -74,6 +74,7 @@ package struct CanaryHunt: Sendable {
             case .readIndexNumberReused:
                 Self(.cluster, 20, "members=3,duplication=3000,delay-nanoseconds=80000000,clients=20,ranges=60")
             case .readsAreNotConfirmed: Self(.cluster, 10)
+            case .compareEndsWithSlice: Self(.member, 30, "large-keys=1")
             case .watcherSkippedAtCompaction: Self(.member, 100, "compactions=40,watches=6")
             case .watcherOutlivesCompaction: Self(.member, 30)
             case .progressOvertakesEvents, .eventsOvertakeProgress, .futureWatchSendsEarly: Self(.member, 10)

@@ -37,13 +37,15 @@ struct ClientHistory {
     /// Writes that are not known to be applied, or whose clients are still waiting, in log order.
     private var writes: [Write] = []
     private var reads: [CallNumber: Read] = [:]
+    /// Read-only transactions, each with the lowest revision that is not stale.
+    private var readOnlyTxns: [CallNumber: (txn: TxnRequest, leastRevision: Int64)] = [:]
     /// Transactions that the member checks again before it proposes or rejects them (`ClientProposals`), oldest first.
     private var unproposed: [(token: CallNumber, txn: TxnRequest)] = []
     private(set) var acknowledgedWriteCount = 0
     private(set) var readCount = 0
 
     /// Number of requests without a response.
-    var awaitedCount: Int { writes.count { $0.isAwaited } + reads.count + unproposed.count }
+    var awaitedCount: Int { writes.count { $0.isAwaited } + reads.count + readOnlyTxns.count + unproposed.count }
 
     mutating func proposed(_ request: WorkloadRequest, _ token: CallNumber) {
         writes.append(Write(token: token, request: request))
@@ -78,6 +80,11 @@ struct ClientHistory {
             leastRevision: request.serializable ? 1 : model.revision)
     }
 
+    /// Records a linearizable transaction whose ranges read the current revision.
+    mutating func requested(readOnly txn: TxnRequest, _ token: CallNumber) {
+        readOnlyTxns[token] = (txn, model.revision)
+    }
+
     /// Checks a response.
     ///
     /// - Throws: The rule that the response violates.
@@ -86,6 +93,9 @@ struct ClientHistory {
     {
         if let read = reads.removeValue(forKey: token) {
             try check(read, result)
+            readCount += 1
+        } else if let (txn, leastRevision) = readOnlyTxns.removeValue(forKey: token) {
+            try check(readOnly: txn, leastRevision: leastRevision, result)
             readCount += 1
         } else if let position = writes.firstIndex(where: { $0.token == token && $0.isAwaited }) {
             try acknowledge(position, result)
@@ -164,20 +174,38 @@ struct ClientHistory {
             try checkRejection(read, result)
             return
         }
-        while model.revision < reply.revision, applySilentWrite() {}
-        guard reply.revision >= read.leastRevision else {
-            throw SimulationFailure("\(read.request) returned the stale revision \(reply.revision)")
-        }
-        let seen = reply.revision == model.revision ? model : pastModels[reply.revision]
-        guard let seen else {
-            throw SimulationFailure("\(read.request) returned revision \(reply.revision), which never existed")
-        }
+        let seen = try state(at: reply.revision, readBy: read.request, leastRevision: read.leastRevision)
         guard let response = read.pastResponse ?? (try? seen.range(read.request).get()),
             response.encoded() == reply.body
         else {
             throw SimulationFailure(
                 "\(read.request) at \(reply.revision): got \(reply), expected \(seen.range(read.request))")
         }
+    }
+
+    private mutating func check(
+        readOnly txn: TxnRequest, leastRevision: Int64, _ result: Result<EncodedResponse, EtcdError>
+    ) throws(SimulationFailure) {
+        if result == .failure(.timeout) { return }
+        guard case .success(let reply) = result else { throw SimulationFailure("\(txn): got \(result)") }
+        let seen = try state(at: reply.revision, readBy: txn, leastRevision: leastRevision)
+        guard WorkloadRequest.txn(txn).expected(of: seen).1 == .success(reply.body) else {
+            throw SimulationFailure("\(txn) at \(reply.revision): got \(reply), expected \(seen.txn(txn).result)")
+        }
+    }
+
+    /// Returns the state that a read has seen according to its response.
+    private mutating func state(
+        at revision: Int64, readBy request: some EtcdMessage, leastRevision: Int64
+    ) throws(SimulationFailure) -> KeyValueModel {
+        while model.revision < revision, applySilentWrite() {}
+        guard revision >= leastRevision else {
+            throw SimulationFailure("\(request) returned the stale revision \(revision)")
+        }
+        guard let seen = revision == model.revision ? model : pastModels[revision] else {
+            throw SimulationFailure("\(request) returned revision \(revision), which never existed")
+        }
+        return seen
     }
 
     /// Checks that the contents of a snapshot match a state that existed.
@@ -239,6 +267,7 @@ struct ClientHistory {
     ///   nobody requested.
     mutating func crashed(_ recovered: RecoveredState) throws(SimulationFailure) {
         reads = [:]
+        readOnlyTxns = [:]
         unproposed = []
         var candidates = writes[...]
         writes = []

@@ -16,6 +16,22 @@ extension Workload {
         return .txn(request)
     }
 
+    /// Returns a linearizable transaction whose branches contain only ranges at the current revision.
+    mutating func readOnlyTransaction(_ model: KeyValueModel) -> TxnRequest {
+        var request = TxnRequest()
+        for _ in 0..<entropy.below(3) { request.compare.append(comparison(model)) }
+        for _ in 0..<1 + entropy.below(4) { request.success.append(currentRange(model)) }
+        for _ in 0..<entropy.below(4) { request.failure.append(currentRange(model)) }
+        return request
+    }
+
+    private mutating func currentRange(_ model: KeyValueModel) -> RequestOp {
+        var range = range(model)
+        range.revision = 0
+        range.serializable = false
+        return operation(.range(range))
+    }
+
     private mutating func transaction(_ model: KeyValueModel, _ keys: inout [Bytes], depth: Int) -> TxnRequest {
         var request = TxnRequest()
         for _ in 0..<entropy.below(3) { request.compare.append(comparison(model)) }

@@ -172,6 +172,13 @@ package final class Simulation {
             maintain(token)
             return
         }
+        if settings.largeKeyCount > 0, schedule.below(8) == 0 {
+            let txn = workload.readOnlyTransaction(history.model)
+            trace.add("call", "\(token.rawValue) \(WorkloadRequest.txn(txn))")
+            history.requested(readOnly: txn, token)
+            member.call(.txn, txn, token)
+            return
+        }
         let request = workload.next(history.model)
         trace.add("call", "\(token.rawValue) \(request)")
         switch request {
