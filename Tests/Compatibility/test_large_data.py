@@ -84,3 +84,15 @@ def test_restarts_use_the_saved_index():
         assert restart(SERVER, server.stop) == "rebuilt"
         assert restart(SERVER, server.stop) == "loaded"
         assert restart(SERVER, commit_and_kill) == "updated"
+
+
+def test_sigterm_while_the_member_starts():
+    """The member becomes ready while its shutdown saves the index."""
+    with Server() as server, server.client() as client:
+        write(client, [b"v"] * 50_000)
+        for _ in range(10):
+            server.kill()
+            server.launch()
+            assert wait_until(server.is_listening, 30, 0.0005)
+            assert server.stop() == 0, server.log_tail()
+            server.start()

@@ -52,6 +52,7 @@ final class ReplicaLoop {
     private var isTerminating = false
     /// True if this member was removed from the cluster.
     private var isRemoved = false
+    private var isStopping: Bool { isTerminating || isRemoved || failure != nil }
     private var compactionLog: CompactionLog
     private var clusterLog: ClusterLog
     private var eventLog: EventLog
@@ -131,7 +132,7 @@ final class ReplicaLoop {
     func run() -> Result<Void, ServerError> {
         node.start()
         frontEnds.start(replica, in: self)
-        while !isTerminating && !isRemoved && failure == nil { turn() }
+        while !isStopping { turn() }
         maxSleepNanoseconds = Self.maxShutdownSleepNanoseconds
         while node.leadership.isTransferring && failure == nil { turn() }
         acceptor.close()
@@ -277,7 +278,10 @@ extension ReplicaLoop: ReplicaEnvironment {
 
     func report(_ event: NodeEvent) { eventLog.write(event, of: node, replica.services) }
 
-    func replicaIsReady() { serveClients() }
+    /// A member can become ready during its shutdown, when the acceptor is already closed.
+    func replicaIsReady() {
+        if !isStopping { serveClients() }
+    }
 
     func replicaStopped(_ error: NodeError) {
         if case .removed = error { isRemoved = true } else { failure = "\(error)" }
