@@ -1,6 +1,7 @@
 """Single requests that once stopped or exhausted a member."""
 import contextlib
 import json
+import os
 import queue
 import signal
 import socket
@@ -15,7 +16,7 @@ from support.certificates import Authority, context, credentials
 from support.checks import check
 from support.cluster import Cluster, Settings
 from support.http_client import HTTPClient, b64
-from support.messages import encode
+from support.messages import decode, encode
 from support.servers import Server, wait_until
 from support.web_socket import WebSocket
 
@@ -76,6 +77,25 @@ def test_input_after_the_close_of_tls(tmp_path):
                 connection.unwrap().sendall(bytes(100 << 20))
         growth = server.memory("VmHWM") - before >> 20
         check("input after close_notify is not buffered", growth < 30, f"{growth} MB")
+
+
+@pytest.mark.parametrize("stays_open", [True, False])
+def test_large_responses_over_tls(tmp_path, stays_open):
+    authority = Authority(str(tmp_path))
+    pair = authority.issue("server")
+    tls = context(authority.certificate, *pair)
+    with Server(flags=["--cert-file", pair[0], "--key-file", pair[1]], credentials=credentials(authority.certificate)) as server, contextlib.ExitStack() as stack:
+        values = [os.urandom(1_000_000) for _ in range(4)]
+        for number, value in enumerate(values):
+            stack.enter_context(server.client()).call("KV/Put", key=b"k%d" % number, value=value)
+        before, expected = server.memory("VmHWM"), [b64(value) for value in values]
+        for _ in range(40):
+            client = stack.enter_context(HTTPClient(server.endpoint, tls=tls))
+            assert [pair["value"] for pair in client.call("kv/range", key=b64("k"), range_end=b64("l"))["kvs"]] == expected
+            if not stays_open:
+                client.close()
+        growth = server.memory("VmHWM") - before >> 20
+        check("a connection keeps no memory for a response that it has sent", growth < 100, f"{growth} MB")
 
 
 def test_a_failed_write_of_close_notify(tmp_path):
@@ -227,6 +247,24 @@ def test_many_empty_ranges():
         metadata = (("token", client.call("Auth/Authenticate", name=b"guest", password=b"guest")["token"].decode()),)
         request = encode("etcdserverpb.TxnRequest", {"success": [{"request_range": {"key": b"000/a", "range_end": b"000/a"}}] * 80_000})
         check("the transaction succeeds", not (text := client.unary("/etcdserverpb.KV/Txn", request, 30, metadata)[1]), text)
+
+
+def test_a_long_read_only_transaction(server):
+    """The transaction sorts a million values. If it blocked the loop, the other reads would complete before it starts or after it ends."""
+    keys = {"key": b"k", "range_end": b"l"}
+    with server.client() as client:
+        for batch in range(100):
+            client.call("KV/Txn", success=[{"request_put": {"key": b"k%d/%d" % (number, batch), "value": b"%d" % batch}} for number in range(100)])
+        request = {"compare": [{**keys, "target": 3, "result": 3, "value": b"x"}] * 100,
+                   "success": [{"request_range": {**keys, "limit": 1, "sort_order": 2, "sort_target": 4}}] * 100}
+        call = client.channel.unary_unary("/etcdserverpb.KV/Txn").future(encode("etcdserverpb.TxnRequest", request), timeout=120)
+        count = 0
+        while not call.done():
+            client.call("KV/Range", key=b"other")
+            count += 1
+        response = decode("etcdserverpb.TxnResponse", call.result())
+    check("other requests complete meanwhile", count >= 20, count)
+    check("each range finds the greatest value", [item["response_range"]["kvs"][0]["value"] for item in response["responses"]] == [b"99"] * 100)
 
 
 def test_many_messages_in_one_request(server):

@@ -55,6 +55,8 @@ package final class TLSHandlers: Sendable {
         configuration.trustRoots = .certificates([])
         let verifies = role == .client || certificates.clientAuthorities != nil
         configuration.certificateVerification = verifies ? .noHostnameVerification : .none
+        // `TLSCloseGuard` closes the socket at once, but the timer of this wait would keep the connection's buffers.
+        configuration.shutdownTimeout = .zero
         // Like etcd's, the client offers no protocols.
         if role == .server { configuration.applicationProtocols = ["http/1.1"] }
         // Fails if SwiftNIO does not support the certificates.
@@ -111,7 +113,7 @@ package final class TLSHandlers: Sendable {
             }
             try pipeline.addHandler(handler)
         }
-        try pipeline.addHandlers([TLSCloseGuard(input), observer])
+        try pipeline.addHandlers([TLSCloseGuard(input), TLSOutputChunker(), observer])
     }
 }
 
