@@ -35,9 +35,7 @@ package struct CanaryHunt: Sendable {
         self =
             switch canary {
             case .respondsBeforeSync: Self(.member, 10)
-            case .messagesBeforeSync: Self(.cluster, 10)
-            case .followersRespondEarly: Self(.cluster, 10)
-            case .leadersCommitEarly: Self(.cluster, 10)
+            case .messagesBeforeSync, .followersRespondEarly, .leadersCommitEarly: Self(.cluster, 10)
             case .syncErrorsAreIgnored: Self(.cluster, 30, "faults.sync-error=40,faults.crash=40")
             case .lostDirectorySync: Self(.segments, .powerLoss)
             case .requestNumbersReused: Self(.cluster, 40, "faults.jump-clock=100,faults.crash=60")
