@@ -48,6 +48,18 @@ import Testing
         #expect(admission.next() == nil && admission.nextDeadline == .max)
     }
 
+    @Test(arguments: [0, 1 << 30]) func readOnlyTransactionsDelayNoOtherKind(byteCount: Int) throws {
+        func admit(_ index: UInt32, _ method: EtcdMethod, byteCount: Int, isReadOnlyTxn: Bool = false) throws -> Bool {
+            try admission.admit(
+                call(index), method, RawSpan(), byteCount: byteCount, isReadOnlyTxn: isReadOnlyTxn, now: 0
+            ) { "a" }
+        }
+        #expect(try (40..<57).count { try admit($0, .txn, byteCount: byteCount, isReadOnlyTxn: true) } < 17)
+        #expect(try admit(0, .txn, byteCount: 0) && admit(1, .range, byteCount: 0))
+        #expect(try admit(2, .range, byteCount: 1 << 30))
+        #expect(try admit(3, .txn, byteCount: (1 << 30) - byteCount, isReadOnlyTxn: true))
+    }
+
     @Test func stalledWritesDoNotDelayReads() throws {
         let admitted = try (40..<57).count {
             try admission.admit(call($0), .put, RawSpan(), byteCount: 0, now: 0) { "a" }

@@ -115,8 +115,9 @@ extension EtcdServices {
         try RequestChecks.check(request, maxTxnOperations: settings.maxTxnOperationCount)
         // An operation can take fifty times as much memory as on the wire.
         let byteCount = request.structureByteCount + estimatedByteCount(of: request)
-        guard try admit(.txn, message, reading: byteCount, token) else { return }
-        if RequestChecks.isReadOnly(request) {
+        let isReadOnly = RequestChecks.isReadOnly(request)
+        guard try admit(.txn, message, reading: byteCount, isReadOnlyTxn: isReadOnly, token) else { return }
+        if isReadOnly {
             node.reads.readOnlyTxn(
                 request, isSerializable: RequestChecks.isSerializable(request), from: sender(token), token)
         } else {

@@ -2,9 +2,29 @@ internal import Primitives
 
 /// Limits the total cost of the KV requests and password checks in progress. Further ones wait in a fair queue, or are rejected (docs/overload.md).
 ///
-/// A cost is the estimated number of bytes that a request reads and writes. Small reads, writes, lists and requests with a
-/// password have separate capacities, so that none of them waits for another kind.
+/// A cost is the estimated number of bytes that a request reads and writes. Each kind of request has a separate capacity, so
+/// that none of them waits for another kind.
 package final class Admission {
+    /// The kinds of requests. The raw value is the index of their lane.
+    private enum Kind: Int, CaseIterable {
+        case read, write, list, password
+        /// Read-only transactions can take seconds each, and wait for each other after their admission (`ReadOnlyTxns`).
+        case readOnlyTxn, largeReadOnlyTxn
+
+        /// - Parameter byteCount: Estimated number of bytes that the request reads.
+        init(_ method: EtcdMethod, byteCount: Int, isReadOnlyTxn: Bool) {
+            let isLarge = byteCount >= Admission.listByteCount
+            self =
+                switch method {
+                case .authenticate, .userAdd, .userChangePassword: .password
+                case .txn where isReadOnlyTxn: isLarge ? .largeReadOnlyTxn : .readOnlyTxn
+                case _ where isLarge: .list
+                case .range: .read
+                default: .write
+                }
+        }
+    }
+
     private struct Lane {
         let capacity: Int
         var queue: FairQueue
@@ -20,7 +40,7 @@ package final class Admission {
     private static let maxWaitNanoseconds: UInt64 = 30_000_000_000
     private static let reportNanoseconds: UInt64 = 1_000_000_000
 
-    /// For small reads, for writes and transactions, for lists, and for passwords.
+    /// By `Kind`.
     private var lanes: [Lane]
     /// The requests in progress, by `CallID.arrayIndex`.
     private var running: [(call: CallID, lane: Int, cost: Int)?] = []
@@ -34,16 +54,13 @@ package final class Admission {
         func lane(_ share: Int, queue: Int) -> Lane {
             Lane(capacity: max(1, capacity / share), queue: FairQueue(maxByteCount: max(1, capacity / queue)))
         }
-        // A password takes thousands of times as long as a small request. By default, 16 are in progress and 4,000 can wait.
-        lanes = [lane(4, queue: 4), lane(4, queue: 4), lane(1, queue: 4), lane(4096, queue: 16)]
-    }
-
-    private static func lane(of method: EtcdMethod, byteCount: Int) -> Int {
-        switch method {
-        case .authenticate, .userAdd, .userChangePassword: 3
-        case _ where byteCount >= listByteCount: 2
-        case .range: 0
-        default: 1
+        lanes = Kind.allCases.map { kind in
+            switch kind {
+            case .read, .write, .readOnlyTxn, .largeReadOnlyTxn: lane(4, queue: 4)
+            case .list: lane(1, queue: 4)
+            // A password takes thousands of times as long as a small request. By default, 16 are in progress and 4,000 can wait.
+            case .password: lane(4096, queue: 16)
+            }
         }
     }
 
@@ -59,11 +76,12 @@ package final class Admission {
     /// - Parameter byteCount: Estimated number of bytes that it reads.
     /// - Throws: `overloaded`.
     func admit(
-        _ call: CallID, _ method: EtcdMethod, _ message: RawSpan, byteCount: Int, now: UInt64, client: () -> String
+        _ call: CallID, _ method: EtcdMethod, _ message: RawSpan, byteCount: Int, isReadOnlyTxn: Bool = false,
+        now: UInt64, client: () -> String
     ) throws(EtcdError) -> Bool {
         if isRunning(call) { return true }
         let cost = Self.callByteCount + message.byteCount + byteCount
-        let lane = Self.lane(of: method, byteCount: byteCount)
+        let lane = Kind(method, byteCount: byteCount, isReadOnlyTxn: isReadOnlyTxn).rawValue
         if lanes[lane].hasRoom, lanes[lane].queue.count == 0 {
             start(call, in: lane, cost: cost)
             return true

@@ -9,11 +9,14 @@ extension EtcdServices {
     private static let maxAdmittedCount = 256
 
     /// Returns true if a KV request or a request with a password may be executed now. Otherwise it is dispatched again when it is admitted.
-    func admit(_ method: EtcdMethod, _ message: RawSpan, reading byteCount: Int = 0, _ token: RequestToken)
-        throws(EtcdError) -> Bool
-    {
+    func admit(
+        _ method: EtcdMethod, _ message: RawSpan, reading byteCount: Int = 0, isReadOnlyTxn: Bool = false,
+        _ token: RequestToken
+    ) throws(EtcdError) -> Bool {
         let call = CallID(token)
-        return try admission.admit(call, method, message, byteCount: byteCount, now: node.now) { identity(of: call) }
+        return try admission.admit(
+            call, method, message, byteCount: byteCount, isReadOnlyTxn: isReadOnlyTxn, now: node.now
+        ) { identity(of: call) }
     }
 
     func executeWaitingRequests() {
@@ -34,12 +37,16 @@ extension EtcdServices {
     }
 
     func estimatedByteCount(of request: DeleteRangeRequest) -> Int {
+        estimatedByteCount(from: request.key, to: request.rangeEnd)
+    }
+
+    private func estimatedByteCount(from key: Bytes, to rangeEnd: Bytes) -> Int {
         var range = RangeRequest()
-        (range.key, range.rangeEnd) = (request.key, request.rangeEnd)
+        (range.key, range.rangeEnd) = (key, rangeEnd)
         return node.mvcc.estimatedByteCount(of: range)
     }
 
-    /// Returns the estimate for the more expensive branch.
+    /// Returns the estimate for the compares and the more expensive branch.
     func estimatedByteCount(of request: TxnRequest) -> Int {
         func sum(_ operations: [RequestOp]) -> Int {
             operations.reduce(0) { total, operation in
@@ -51,7 +58,8 @@ extension EtcdServices {
                 }
             }
         }
-        return max(sum(request.success), sum(request.failure))
+        let compared = request.compare.reduce(0) { $0 + estimatedByteCount(from: $1.key, to: $1.rangeEnd) }
+        return compared + max(sum(request.success), sum(request.failure))
     }
 }
 
