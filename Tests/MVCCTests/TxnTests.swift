@@ -212,6 +212,16 @@ extension Compare {
         #expect(bench.mvcc.counts.txnCount == before.txnCount + 1)
     }
 
+    @Test func comparedBytesUseTheBudgetOfASlice() throws {
+        let bench = try Bench()
+        try bench.put("a")
+        var compare = Compare()
+        (compare.key, compare.target, compare.result) = (Bytes(text: "a"), .value, .notEqual)
+        compare.targetUnion = .value(Bytes(repeating: 1, count: RangeBudget.slice.byteCount))
+        let response = try bench.mvcc.openTxn(TxnRequest([compare, compare], []), budget: .slice).response
+        #expect(response == nil)
+    }
+
     @Test func readOnlyTransactionsHaveTheSameResponse() throws {
         let bench = try Bench()
         try bench.put("a")

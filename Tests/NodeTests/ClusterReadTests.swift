@@ -55,6 +55,22 @@ import Testing
         #expect(reads.map(follower.hasResponse) == [false, false, true])
     }
 
+    @Test func manyReadsWithOneReadIndexStartInSeveralRounds() throws {
+        let cluster = try TestCluster.ready()
+        defer { cluster.close() }
+        let follower = try cluster.followers()[0]
+        let reads = (0..<1000).map { _ in follower.range("a") }
+        cluster.settle()
+        var count = reads.count(where: follower.hasResponse)
+        #expect(count < reads.count)
+        while count < reads.count {
+            try #require(follower.node.nanosecondsToNextWork(max: 1) == 0)
+            follower.pump()
+            let previous = exchange(&count, with: reads.count(where: follower.hasResponse))
+            try #require((1...128).contains(count - previous))
+        }
+    }
+
     @Test func aLostReadIndexRequestIsRetried() throws {
         let cluster = try TestCluster.ready()
         defer { cluster.close() }

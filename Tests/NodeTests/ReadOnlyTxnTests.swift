@@ -24,12 +24,16 @@ import Testing
     }
 
     /// Starts a transaction that reads all keys twice if all values are 1, and otherwise once.
-    private func start(_ member: TestMember, rangeEnd: Bytes = [0], revision: Int64 = 0) -> RequestToken {
+    private func start(_ member: TestMember, rangeEnd: Bytes = [0], revision: Int64 = 0, compares: Bool = true)
+        -> RequestToken
+    {
         var (compare, range, operation, request) = (Compare(), RangeRequest(), RequestOp(), TxnRequest())
         (compare.key, compare.rangeEnd, compare.target, compare.targetUnion) = ([0], rangeEnd, .value, .value([1]))
         (range.key, range.rangeEnd, range.revision) = ([0], rangeEnd, revision)
         operation.request = .range(range)
-        (request.compare, request.success, request.failure) = ([compare], [operation, operation], [operation])
+        (request.compare, request.success, request.failure) = (
+            compares ? [compare] : [], [operation, operation], [operation]
+        )
         let token = member.token()
         member.node.reads.readOnlyTxn(request, isSerializable: true, token)
         member.pump()
@@ -62,15 +66,39 @@ import Testing
         #expect(member.node.store.openViewCount == viewCount)
     }
 
-    @Test func longTransactionsWaitForEachOtherWithoutAViewButShortOnesDoNot() throws {
+    @Test func largeTransactionsWaitForEachOtherWithoutAViewButOthersDoNot() throws {
         let member = try member()
         let viewCount = member.node.store.openViewCount
-        let long = (0..<10).map { _ in start(member) }
-        #expect(member.readJobs.count == 1 && member.node.store.openViewCount <= viewCount + 1)
-        #expect(member.hasResponse(start(member, rangeEnd: [])))
+        let large = (0..<3).map { _ in start(member) }
+        #expect(member.readJobs.count == 1 && member.hasResponse(start(member, rangeEnd: [])))
+        let medium = start(member, rangeEnd: Bytes(text: "key 105"))
+        #expect(!member.hasResponse(medium))
+        while !member.hasResponse(medium) {
+            try #require((1...2).contains(member.readJobs.count) && member.node.store.openViewCount <= viewCount + 2)
+            member.runReader()
+        }
+        #expect(!large.contains { member.hasResponse($0) })
         member.settle()
-        #expect(member.replies.suffix(long.count).map(\.token) == long)
-        for token in long { #expect(try values(member, token).map(\.count) == [Self.keyCount, Self.keyCount]) }
+        #expect(member.replies.suffix(large.count).map(\.token) == large)
+        for token in large { #expect(try values(member, token).map(\.count) == [Self.keyCount, Self.keyCount]) }
+    }
+
+    @Test func waitingTransactionsThatFailAtOnceEndInSeparateRounds() throws {
+        let member = try member()
+        let running = start(member)
+        let waiting = (0..<10).map { _ in start(member, revision: 5, compares: false) }
+        let delayed = exchange(&member.readJobs, with: [])
+        _ = member.compact(member.node.mvcc.currentRevision)
+        member.node.reads.cancel(running)
+        member.commit()
+        for job in delayed { member.node.complete(job.run()) }
+        #expect(member.node.nanosecondsToNextWork(max: 1) == 0)
+        #expect(member.node.takeEffects().count { if case .respond = $0 { true } else { false } } == 1)
+        for token in waiting.dropFirst() {
+            #expect(!member.hasResponse(token))
+            member.pump()
+            #expect(member.reply(to: token) == .failure(.compacted))
+        }
     }
 
     @Test func anErrorInAJobEndsOnlyItsTransaction() throws {

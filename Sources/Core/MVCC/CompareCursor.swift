@@ -33,7 +33,10 @@ extension RangeSource {
             let entry = leaf.entries[position]
             guard entry.isLive else { return true }
             cursor.hasLiveKey = true
-            if compare.readsRecord(of: entry) { budget.readRecord() }
+            if compare.readsRecord(of: entry) {
+                budget.readRecord()
+                budget.spend(byteCount: compare.operandValue.count)
+            }
             allSatisfied = compare.accepts(try order(of: entry, to: compare))
             return allSatisfied
         }
@@ -76,10 +79,13 @@ extension Compare {
         return stored == operand ? 0 : (stored < operand ? -1 : 1)
     }
 
+    fileprivate var operandValue: Bytes {
+        if case .value(let value) = targetUnion { value } else { [] }
+    }
+
     fileprivate func order(ofValue stored: RawSpan) -> Int {
-        let operand: Bytes = if case .value(let value) = targetUnion { value } else { [] }
-        return unsafe stored.withUnsafeBytes { left in
-            unsafe operand.withUnsafeBytes { right in unsafe compareBytes(left, right) }
+        unsafe stored.withUnsafeBytes { left in
+            unsafe operandValue.withUnsafeBytes { right in unsafe compareBytes(left, right) }
         }
     }
 

@@ -90,7 +90,7 @@ extension MVCCStore {
 
     /// Verifies the record that decides a compare of one key. For each key of a range, this would take several times as long
     /// as the compare.
-    func reverifyRecord(of compare: Compare) throws(MVCCError) {
+    private func reverifyRecord(of compare: Compare) throws(MVCCError) {
         guard compare.target == .value || compare.target == .lease, compare.rangeEnd.isEmpty,
             let entry = index.find(compare.key), entry.isLive, compare.readsRecord(of: entry)
         else { return }

@@ -219,8 +219,8 @@ struct RemainingBudget {
     func isSpent(bodyByteCount: Int) -> Bool {
         keyCount <= 0 || recordCount <= 0 || bodyByteCount >= greatestBodyByteCount
     }
-    /// Accounts for a complete response, after which the next range starts with an empty one.
-    mutating func endBody(byteCount: Int) { greatestBodyByteCount -= byteCount }
+    /// Accounts for bytes outside of the current range's response: those of a compare or of an earlier range.
+    mutating func spend(byteCount: Int) { greatestBodyByteCount -= byteCount }
     mutating func countKey() { keyCount -= 1 }
     mutating func addRecord() { recordCount -= 1 }
     mutating func readRecord() { keyCount -= RangeBudget.keysPerRecord }

@@ -88,7 +88,6 @@ extension MVCCStore {
     /// - Throws: `FutureRev` or `Compacted`.
     package func openTxn(_ request: TxnRequest, budget: RangeBudget) throws(MVCCError) -> TxnCursor {
         assertAlways(RequestChecks.isReadOnly(request), "the transaction is read-only")
-        for compare in request.compare { try reverifyRecord(of: compare) }
         var cursor = TxnCursor(request: request, revision: currentRevision, compactedRevision: compactedRevision)
         do throws(MVCCError) {
             if try advance(&cursor, budget: budget) { count(cursor) }
@@ -159,7 +158,7 @@ extension RangeSource {
         }
         let response = range.response
         MVCCStore.appendResponse(1, revision: response.revision, body: response.body, to: &cursor.body)
-        budget.endBody(byteCount: response.body.count)
+        budget.spend(byteCount: response.body.count)
         cursor.completeLookup(&budget)
         if cursor.completedCount == ranges.count { cursor.phase = .done }
     }

@@ -44,6 +44,7 @@ package final class Node {
     package let defragmentation: Defragmentation
     package let clientSnapshots: ClientSnapshots
     private let clock: RaftClock
+    private let readOnlyTxns: ReadOnlyTxns
     private let compactions: Compactions
     private let corruptionChecks: CorruptionChecks
     private let snapshotRecords: SnapshotRecords
@@ -79,7 +80,8 @@ package final class Node {
         quota = QuotaGuard(state, proposals: proposals)
         compactions = Compactions(state, backend: backend, proposals: proposals)
         longRanges = LongRanges(state)
-        reads = Reads(state, leadership: leadership, longRanges: longRanges)
+        readOnlyTxns = ReadOnlyTxns(state)
+        reads = Reads(state, leadership: leadership, longRanges: longRanges, txns: readOnlyTxns)
         clientProposals = ClientProposals(state, proposals: proposals, reads: reads)
         rangeStreams = RangeStreams(state, reads: reads)
         statistics = Statistics(state)
@@ -108,8 +110,8 @@ package final class Node {
             // Writes the proposals to the log, and applies committed entries.
             replication,
             // Work that depends on applied entries.
-            compactions, reads, longRanges, rangeStreams, clientSnapshots, peerSnapshots, backups, backend,
-            defragmentation,
+            compactions, reads, longRanges, readOnlyTxns, rangeStreams, clientSnapshots, peerSnapshots, backups,
+            backend, defragmentation,
             snapshotRecords, snapshotInstaller, versions, publication, members, watches, users, indexCheckpoints,
             statistics,
         ]
@@ -185,7 +187,7 @@ package final class Node {
         case .rangeRead(let job, let error): longRanges.read(job, error)
         case .responseReleased(let token): longRanges.released(token)
         case .rangeChunkRead(let job, let error): rangeStreams.read(job, error)
-        case .txnRead(let job, let error): reads.txns.read(job, error)
+        case .txnRead(let job, let error): readOnlyTxns.read(job, error)
         case .historyRead(let job, let result): watches.read(job, result)
         case .compactionRead(let scan, let result): compactions.read(scan, result)
         case .prefixesRead(let token, let response): statistics.computed(token, response)

@@ -85,9 +85,16 @@ package struct RangeJob: Sendable {
 
 /// The next slices of a long read-only transaction.
 package struct TxnJob: Sendable {
+    enum Stage: CaseIterable {
+        /// The transaction may end with this job, which is its first.
+        case new
+        case large
+    }
+
     let token: RequestToken
     let txn: PinnedTxn
     let slice: RangeBudget
+    let stage: Stage
 
     /// Reads the slices. Returns nil unless the transaction has failed.
     fileprivate func run() -> MVCCError? {

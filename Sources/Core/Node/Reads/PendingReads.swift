@@ -57,6 +57,8 @@ struct PendingReads {
     /// Time after which a request without a response is repeated, in nanoseconds (etcd v3.6
     /// `server/etcdserver/read/read.go`, `readIndexRetryTime`).
     static let retryNanoseconds: UInt64 = 500_000_000
+    /// Maximum number of reads that start together. Each can take a millisecond, and thousands can share a read index.
+    static let maxReadyCount = 128
 
     var isReadIndexRequested: Bool { !contexts.isEmpty }
 
@@ -88,7 +90,7 @@ struct PendingReads {
     mutating func cancel(_ token: RequestToken) { readsByKey[.request(token)] = nil }
 
     /// Removes and returns the reads that have not been cancelled.
-    private mutating func take(_ waiting: [Waiting]) -> [Read] {
+    private mutating func take(_ waiting: some Sequence<Waiting>) -> [Read] {
         waiting.compactMap { readsByKey.removeValue(forKey: $0.key) }
     }
 
@@ -118,11 +120,19 @@ struct PendingReads {
         return take(exchange(&requested, with: []))
     }
 
-    /// Removes and returns the reads whose read index is applied.
+    func hasReady(appliedIndex: LogIndex) -> Bool { indexed.contains { $0.index <= appliedIndex } }
+
+    /// Removes and returns the oldest reads whose read index is applied, at most `maxReadyCount`.
     mutating func takeReady(appliedIndex: LogIndex) -> [Read] {
         var ready: [Read] = []
-        while let group = indexed.firstIndex(where: { $0.index <= appliedIndex }) {
-            ready += take(indexed.remove(at: group).reads)
+        while ready.count < Self.maxReadyCount, let group = indexed.firstIndex(where: { $0.index <= appliedIndex }) {
+            let count = min(indexed[group].reads.count, Self.maxReadyCount - ready.count)
+            ready += take(indexed[group].reads[..<count])
+            if count == indexed[group].reads.count {
+                indexed.remove(at: group)
+            } else {
+                indexed[group].reads.removeFirst(count)
+            }
         }
         return ready
     }

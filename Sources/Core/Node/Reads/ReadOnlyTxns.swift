@@ -1,95 +1,115 @@
 internal import Auth
+internal import DequeModule
 internal import EtcdMessages
 internal import MVCC
 internal import Primitives
 
 /// Executes read-only transactions. One that needs more than a slice continues in jobs, so that it does not block the loop.
 ///
-/// Only one continues at a time, because the memory of its ranges has no limit. The others wait without a view or a partial
-/// response, and start again in the state of their turn.
-final class ReadOnlyTxns {
-    private struct Waiting {
-        /// Position in the order of arrival.
-        let number: UInt64
-        let request: TxnRequest
-        let sender: Sender
-    }
+/// ```
+/// first slice ──> waiting ──> first job ──> waiting ──> further jobs
+/// ```
+/// Most transactions end with their first job, so they do not wait for large ones. Only one is beyond its first job, because its
+/// memory has no limit. A transaction waits without a view or a partial response, and starts again in the state of its turn.
+final class ReadOnlyTxns: Component {
+    /// Transactions whose jobs run one after another.
+    private struct Lane {
+        var hasJob = false
+        /// In the order of arrival. Some have been cancelled since.
+        var waiting: Deque<RequestToken> = []
 
-    /// The use of the reader threads.
-    private enum Reader: Equatable {
-        case idle
-        case reading(RequestToken)
-        /// The job belongs to a transaction whose client has gone.
-        case abandoned
+        var isFree: Bool { !hasJob && waiting.isEmpty }
+        var canStart: Bool { !hasJob && !waiting.isEmpty }
     }
 
     private let state: NodeState
-    private var reader = Reader.idle
-    /// Invariant: empty while the reader is idle.
-    private var waiting: [RequestToken: Waiting] = [:]
-    private var nextNumber: UInt64 = 0
+    /// The transactions in both lanes whose requesters wait for the response.
+    private var pending: [RequestToken: (request: TxnRequest, sender: Sender)] = [:]
+    private var new = Lane()
+    private var large = Lane()
 
     init(_ state: NodeState) {
         self.state = state
     }
 
+    private subscript(stage: TxnJob.Stage) -> Lane {
+        get { stage == .new ? new : large }
+        _modify { if stage == .new { yield &new } else { yield &large } }
+    }
+
     /// Executes a transaction in the current state or a later one, and responds to it.
     func execute(_ request: TxnRequest, from sender: Sender, _ token: RequestToken) {
-        guard let cursor = open(request, from: sender, token, budget: state.settings.rangeSlice) else { return }
-        if reader == .idle { return run(cursor, token) }
-        reached(.nodeLongTxnWaited)
-        waiting[token] = Waiting(number: nextNumber, request: request, sender: sender)
-        nextNumber += 1
+        guard let cursor = open(request, from: sender, token) else { return }
+        pending[token] = (request, sender)
+        if new.isFree { run(job(cursor, token, .new)) } else { new.waiting.append(token) }
     }
 
     /// Drops the transaction of a client that has gone, before its next job. Other tokens are ignored.
     func cancel(_ token: RequestToken) {
-        if reader == .reading(token) { reader = .abandoned } else { waiting[token] = nil }
+        guard pending.removeValue(forKey: token) != nil, new.waiting.count + large.waiting.count > 2 * pending.count
+        else { return }
+        for stage in TxnJob.Stage.allCases { self[stage].waiting.removeAll { pending[$0] == nil } }
     }
 
     /// Responds to a transaction that has ended, or continues it.
     func read(_ job: TxnJob, _ error: MVCCError?) {
-        if reader != .abandoned {
-            assertAlways(reader == .reading(job.token), "one transaction is read at a time")
-            if let error {
-                state.reject(job.token, error.etcdError)
-            } else if let response = job.txn.cursor.response {
-                state.respond(job.token, .success(response))
-            } else {
-                return state.emit(.read(.txn(job)))
-            }
+        assertAlways(self[job.stage].hasJob, "a job belongs to its lane")
+        self[job.stage].hasJob = false
+        guard pending[job.token] != nil else { return state.mvcc.release(job.txn) }
+        if let error {
+            respond(job.token, .failure(error.etcdError))
+        } else if let response = job.txn.cursor.response {
+            respond(job.token, .success(response))
+        } else if job.stage == .large || large.isFree {
+            return run(TxnJob(token: job.token, txn: job.txn, slice: job.slice, stage: .large))
+        } else {
+            reached(.nodeLongTxnWaited)
+            large.waiting.append(job.token)
         }
         state.mvcc.release(job.txn)
-        reader = .idle
-        startWaiting()
     }
 
-    private func startWaiting() {
-        while reader == .idle, let (token, next) = waiting.min(by: { $0.value.number < $1.value.number }) {
-            waiting[token] = nil
-            // With full slices, many transactions that have become short would block the loop together.
-            let budget = RangeBudget(byteCount: 1, keyCount: 1)
-            if let cursor = open(next.request, from: next.sender, token, budget: budget) { run(cursor, token) }
+    var nextDeadline: UInt64 { new.canStart || large.canStart ? 0 : .max }
+
+    /// Starts at most one transaction of each lane. If they end with their first slice, all of them together would block the loop.
+    func step() {
+        if new.canStart { startNext(.new) }
+        if large.canStart { startNext(.large) }
+    }
+
+    private func startNext(_ stage: TxnJob.Stage) {
+        while let token = self[stage].waiting.popFirst() {
+            guard let (request, sender) = pending[token] else { continue }
+            if let cursor = open(request, from: sender, token) { run(job(cursor, token, stage)) }
+            return
         }
     }
 
     /// Executes the first slice. Returns nil if the transaction has ended with it.
-    private func open(
-        _ request: TxnRequest, from sender: Sender, _ token: RequestToken, budget: RangeBudget
-    ) -> TxnCursor? {
+    private func open(_ request: TxnRequest, from sender: Sender, _ token: RequestToken) -> TxnCursor? {
         do throws(MVCCError) {
             try state.checkRead(.txn(request), sender)
-            let cursor = try state.mvcc.openTxn(request, budget: budget)
+            let cursor = try state.mvcc.openTxn(request, budget: state.settings.rangeSlice)
             guard let response = cursor.response else { return cursor }
-            state.respond(token, .success(response))
+            respond(token, .success(response))
         } catch {
-            state.reject(token, error.etcdError)
+            respond(token, .failure(error.etcdError))
         }
         return nil
     }
 
-    private func run(_ cursor: consuming TxnCursor, _ token: RequestToken) {
-        reader = .reading(token)
-        state.emit(.read(.txn(TxnJob(token: token, txn: state.mvcc.pin(cursor), slice: state.settings.rangeSlice))))
+    private func job(_ cursor: consuming TxnCursor, _ token: RequestToken, _ stage: TxnJob.Stage) -> TxnJob {
+        TxnJob(token: token, txn: state.mvcc.pin(cursor), slice: state.settings.rangeSlice, stage: stage)
+    }
+
+    private func run(_ job: TxnJob) {
+        assertAlways(!self[job.stage].hasJob, "a lane has one job at a time")
+        self[job.stage].hasJob = true
+        state.emit(.read(.txn(job)))
+    }
+
+    private func respond(_ token: RequestToken, _ result: Result<EncodedResponse, EtcdError>) {
+        pending[token] = nil
+        state.respond(token, result)
     }
 }

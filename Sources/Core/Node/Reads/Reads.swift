@@ -14,13 +14,13 @@ package final class Reads: Component {
     private let leadership: Leadership
     private var pending = PendingReads()
     private let longRanges: LongRanges
-    let txns: ReadOnlyTxns
+    private let txns: ReadOnlyTxns
 
-    init(_ state: NodeState, leadership: Leadership, longRanges: LongRanges) {
+    init(_ state: NodeState, leadership: Leadership, longRanges: LongRanges, txns: ReadOnlyTxns) {
         self.longRanges = longRanges
         self.state = state
         self.leadership = leadership
-        txns = ReadOnlyTxns(state)
+        self.txns = txns
     }
 
     // MARK: Requests
@@ -113,9 +113,13 @@ package final class Reads: Component {
     }
 
     private func add(_ read: PendingReads.Read, for token: RequestToken?, deadline: UInt64) {
+        let mustWait = hasReady
         pending.add(read, for: token, deadline: deadline)
-        startReads()
+        if !mustWait { startReads() }
     }
+
+    /// Whether reads can start in the next step.
+    private var hasReady: Bool { pending.hasReady(appliedIndex: state.raft.log.appliedIndex) }
 
     /// Requests a read index for newly arrived reads, and starts the reads whose index is applied.
     private func startReads() {
@@ -145,7 +149,7 @@ package final class Reads: Component {
         for readState in readStates { pending.received(readState.context, index: readState.index) }
     }
 
-    var nextDeadline: UInt64 { pending.nextDeadline }
+    var nextDeadline: UInt64 { hasReady ? 0 : pending.nextDeadline }
 
     /// Rejects the reads that have timed out, and requests the read index again if there was no response in time. The
     /// request or the response may have been lost.
