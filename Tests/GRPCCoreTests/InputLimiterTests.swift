@@ -1,3 +1,4 @@
+import Glibc
 import Primitives
 import Testing
 
@@ -60,6 +61,30 @@ import Testing
         try withServer { server, client in
             let isFair = (0..<3).contains { _ in slowestCallDuringFlood(server, client) < .milliseconds(500) }
             #expect(isFair)
+        }
+    }
+
+    /// After a wake-up, the core's next poll returns without reading. Any other poll of the process would read instead.
+    @Test func connectionsAreReadWhileEveryRoundIsLongAndHasAWakeUp() async {
+        await #expect(processExitsWith: .success) {
+            let server = try TestServer()
+            let connection = RawConnection(port: server.port)
+            connection.write(HTTP2.preface + HTTP2.settings + HTTP2.headers(path: TestMethod.stream.path, stream: 1))
+            #expect(server.wait { $0.opened.count == 1 })
+            let remainingRounds = Mutexed(1000)
+            @Sendable func round() {
+                server.run { _, _ in
+                    usleep(5000)
+                    remainingRounds.update { $0 -= 1 }
+                    if remainingRounds.value > 0, server.seen.value.opened.count == 1 { round() }
+                }
+            }
+            round()
+            #expect(server.wait { _ in remainingRounds.value < 995 })
+            connection.write(HTTP2.headers(path: TestMethod.stream.path, stream: 3))
+            #expect(server.wait { $0.opened.count == 2 })
+            server.stop()
+            #expect(remainingRounds.value > 0)
         }
     }
 

@@ -14,7 +14,8 @@ extension GRPCServer {
         assertAlways(!isClosed && !isPolling, "a server is polled while it is open, and not from its callbacks")
         isPolling = true
         defer { isPolling = false }
-        now = martlet_monotonic_now()
+        let previousStart = exchange(&now, with: martlet_monotonic_now())
+        let wasBusy = now - previousStart >= settings.turnNanoseconds
         hasCompressedMessages = false
         beginTurn()
         armPostponedRequests()
@@ -27,7 +28,7 @@ extension GRPCServer {
         connectionPort.admitConnections(maxCount: Self.maxConnectionsPerPoll)
         let mustReturn = completions > 0 || !doneBatches.isEmpty || hasConnectionWork
         let deadline = mustReturn ? 0 : wakeTime(timeoutNanoseconds: timeoutNanoseconds)
-        completions += takeEvents(deadline: deadline, handler, waitEnded)
+        completions += takeEvents(deadline: deadline, wasBusy: wasBusy, handler, waitEnded)
         completions += completeBatches(handler)
         startGatheredBatches()
         return completions
@@ -39,8 +40,11 @@ extension GRPCServer {
     ///
     /// The core reads from connections only while the queue is empty, and then from one connection per call. At the end of the
     /// turn no further requests are taken, so that the queue empties, and every connection has a chance.
+    ///
+    /// - Parameter wasBusy: Whether the last round took longer than a turn. A wake-up has then probably arrived, after which
+    ///   the core's next call returns without reading.
     private func takeEvents<Handler: CallHandler>(
-        deadline: UInt64, _ handler: Handler, _ waitEnded: () -> Void
+        deadline: UInt64, wasBusy: Bool, _ handler: Handler, _ waitEnded: () -> Void
     ) -> Int {
         var deadline = deadline != 0 && batches.beginSleep() ? deadline : 0
         var completions = 0
@@ -57,7 +61,7 @@ extension GRPCServer {
             guard unsafe event.type == GRPC_OP_COMPLETE else {
                 emptyPolls += 1
                 let hasBacklog =
-                    postponesRequests || inputLimiter.hasPausedConnections || hasConnectionWork
+                    wasBusy || postponesRequests || inputLimiter.hasPausedConnections || hasConnectionWork
                 if !hasBacklog || emptyPolls == Self.emptyPollsPerTurn { break }
                 continue
             }
@@ -69,7 +73,7 @@ extension GRPCServer {
         return completions
     }
 
-    /// Number of empty polls in a turn if connections or requests are postponed.
+    /// Number of empty polls in a turn if connections or requests may be waiting.
     private static let emptyPollsPerTurn = 8
     /// Maximum number of new connections that the core receives per poll. Each of them causes up to three events until it is
     /// closed, and the core handles one event per empty poll.
