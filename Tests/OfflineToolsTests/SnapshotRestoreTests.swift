@@ -93,6 +93,17 @@ import WriteAheadLog
         try start(disk) { #expect($0.node.mvcc.keyCount == SampleSnapshot.keyCount) }
     }
 
+    /// A full disk leaves such files. The second one consists of a digest.
+    @Test(arguments: [0, 32]) func aFileWithoutADatabaseIsRejected(byteCount: Int) throws {
+        let disk = try SampleSnapshot.disk()
+        disk.place(Bytes(repeating: 0, count: byteCount), at: "/copy")
+        var copy = restore()
+        copy.snapshotPath = "/copy"
+        copy.skipsHashCheck = true
+        #expect(throws: OfflineError("snapshot \"/copy\" is empty")) { try copy.run(on: disk) }
+        #expect(disk.names(in: "/data").isEmpty)
+    }
+
     @Test func existingDataIsNotReplaced() throws {
         let disk = try SampleSnapshot.disk()
         disk.place([1], at: "/data/member/x")

@@ -150,6 +150,8 @@ package struct SnapshotRestore {
         let source = try reporting { () throws(DiskError) in try disk.open(snapshotPath, .readOnly) }
         defer { source.close() }
         let snapshot = try reporting { () throws(DiskError) in try SavedSnapshot(source) }
+        // The store would take an empty file for a new one.
+        guard snapshot.databaseByteCount > 0 else { throw OfflineError("snapshot \"\(snapshotPath)\" is empty") }
         guard snapshot.digest != nil || skipsHashCheck else {
             throw OfflineError("snapshot missing hash but --skip-hash-check=false")
         }
