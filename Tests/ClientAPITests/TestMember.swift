@@ -42,6 +42,10 @@ final class TestMember {
     var isLogStalled = false
     /// True while no password is hashed.
     var isHashingStalled = false
+    /// While true, jobs that read the store wait.
+    var isReadingStalled = false
+    private var readJobs: [ReadJob] = []
+    private(set) var readJobCount = 0
     private var passwordJobs: [PasswordJob] = []
     private(set) var hashedPasswordCount = 0
     private(set) var proposedEntryCount = 0
@@ -128,6 +132,7 @@ final class TestMember {
         replica.step(in: self)
         var completed = results + releases.results.withLock { exchange(&$0, with: []) }
         results = []
+        if !isReadingStalled { completed += exchange(&readJobs, with: []).map { $0.run() } }
         if !isLogStalled, !logJobs.isEmpty { completed.append(logJobs.removeFirst().run(disk: disk, writer: writer)) }
         for job in isHashingStalled ? [] : exchange(&passwordJobs, with: []) {
             completed.append(job.run(hasher: SimulatedPasswordHasher(), entropy: &passwordEntropy))
@@ -266,7 +271,10 @@ extension TestMember: ReplicaEnvironment {
         results.append(job.run())
     }
 
-    func run(_ job: ReadJob) { results.append(job.run()) }
+    func run(_ job: ReadJob) {
+        readJobCount += 1
+        if isReadingStalled { readJobs.append(job) } else { results.append(job.run()) }
+    }
     func run(_ job: BackupJob) { Issue.record("backups are off") }
     func run(_ job: PasswordJob) { passwordJobs.append(job) }
     func run(_ job: InstallJob) { results.append(job.run(disk: disk)) }

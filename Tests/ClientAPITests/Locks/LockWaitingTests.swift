@@ -41,6 +41,20 @@ import Testing
         try member.expectNothingLeft()
     }
 
+    /// Locks do not count towards the limits on requests, so their reads could fill the memory.
+    @Test func aCancelledCallDoesNotReadItsQueue() throws {
+        let name = String(repeating: "l", count: RangeBudget.slice.byteCount)
+        member.isReadingStalled = true
+        let calls = (1...3).map { member.lock(name, lease: Int64($0)) }
+        member.settle()
+        try #require(member.readJobCount == 1)
+        for call in calls { member.cancel(call) }
+        member.isReadingStalled = false
+        member.settle()
+        #expect(member.readJobCount == 1)
+        try member.expectNothingLeft()
+    }
+
     @Test func aClientWithAnExpiredLeaseIsSkipped() throws {
         let calls = (1...3).map { member.lock("l", lease: Int64($0)) }
         member.settle()

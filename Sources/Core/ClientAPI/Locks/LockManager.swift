@@ -85,6 +85,8 @@ final class LockManager {
         case .observing: node.watches.close(token)
         default: break
         }
+        node.reads.cancel(token)
+        node.longRanges.cancel(token)
         calls[token] = nil
     }
 
