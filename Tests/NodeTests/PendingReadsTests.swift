@@ -51,6 +51,22 @@ import Testing
         #expect(take(&reads, at: 9) == [first])
     }
 
+    /// The cancelled reads once took quadratic time.
+    @Test func onlyReadsOfTheStoreWaitForALaterRound() {
+        var reads = PendingReads()
+        let tokens = (0..<200_000).map { RequestToken(.call, $0) }
+        for token in tokens { reads.add(.range(RangeRequest(), .anonymous, token), for: token, deadline: 10) }
+        for token in tokens.dropFirst(127).dropLast(100) { reads.cancel(token) }
+        reads.add(.other { _ in }, for: nil, deadline: 10)
+        reads.requested(1, now: 0)
+        reads.received(1, index: LogIndex(5))
+        #expect(
+            reads.takeReady(appliedIndex: LogIndex(5)).map(\.readsStore) == repeatElement(true, count: 128) + [false])
+        #expect(reads.nextDeadline == 0 && reads.takeExpired(now: 10).isEmpty)
+        reads.cancel(tokens[199_999])
+        #expect(take(&reads, at: 5) == Array(tokens.suffix(99).dropLast()) && reads.nextDeadline == .max)
+    }
+
     @Test func readsWithTheSameIndexStartTogether() {
         var reads = acknowledged(5, 5)
         #expect(take(&reads, at: 7) == [first, second])

@@ -1,4 +1,5 @@
 internal import Auth
+internal import DequeModule
 internal import EtcdMessages
 internal import Primitives
 
@@ -9,7 +10,10 @@ struct PendingReads {
     enum Read {
         /// The most frequent read. It needs no closure.
         case range(RangeRequest, Sender, RequestToken)
+        case txn(TxnRequest, Sender, RequestToken)
         case other((Result<Void, Failure>) -> Void)
+
+        var readsStore: Bool { if case .other = self { false } else { true } }
     }
 
     /// The reason why a read cannot take place.
@@ -53,11 +57,13 @@ struct PendingReads {
     /// Reads whose read index is known but not applied yet. Each group waits only for its own index. If they all waited
     /// for the newest one, a member that is always slightly behind would never serve them.
     private var indexed: [(index: LogIndex, reads: [Waiting])] = []
+    /// Reads of the store whose index is applied, in order. They no longer time out.
+    private var backlog: Deque<Key> = []
 
     /// Time after which a request without a response is repeated, in nanoseconds (etcd v3.6
     /// `server/etcdserver/read/read.go`, `readIndexRetryTime`).
     static let retryNanoseconds: UInt64 = 500_000_000
-    /// Maximum number of reads that start together. Each can take a millisecond, and thousands can share a read index.
+    /// Maximum number of reads of the store that start together. Each can take a millisecond, and thousands can share a read index.
     static let maxReadyCount = 128
 
     var isReadIndexRequested: Bool { !contexts.isEmpty }
@@ -65,8 +71,9 @@ struct PendingReads {
     /// Whether reads have arrived and no request is pending.
     var needsReadIndex: Bool { contexts.isEmpty && !arrived.isEmpty }
 
-    /// Time of the next retry or timeout.
+    /// Time of the next retry or timeout; 0 if there is a backlog.
     var nextDeadline: UInt64 {
+        if hasBacklog { return 0 }
         if arrived.isEmpty, requested.isEmpty, indexed.isEmpty { return .max }
         var deadline = min(arrived.first?.deadline ?? .max, requested.first?.deadline ?? .max)
         for group in indexed { deadline = min(deadline, group.reads.first?.deadline ?? .max) }
@@ -90,7 +97,7 @@ struct PendingReads {
     mutating func cancel(_ token: RequestToken) { readsByKey[.request(token)] = nil }
 
     /// Removes and returns the reads that have not been cancelled.
-    private mutating func take(_ waiting: some Sequence<Waiting>) -> [Read] {
+    private mutating func take(_ waiting: [Waiting]) -> [Read] {
         waiting.compactMap { readsByKey.removeValue(forKey: $0.key) }
     }
 
@@ -120,18 +127,23 @@ struct PendingReads {
         return take(exchange(&requested, with: []))
     }
 
-    func hasReady(appliedIndex: LogIndex) -> Bool { indexed.contains { $0.index <= appliedIndex } }
+    /// Whether reads of the store are ready, but wait for a later round.
+    var hasBacklog: Bool { !backlog.isEmpty }
 
-    /// Removes and returns the oldest reads whose read index is applied, at most `maxReadyCount`.
+    /// Removes and returns the reads whose read index is applied. At most `maxReadyCount` of them read the store, so that others,
+    /// such as the renewal of a lease, never wait behind them.
     mutating func takeReady(appliedIndex: LogIndex) -> [Read] {
         var ready: [Read] = []
-        while ready.count < Self.maxReadyCount, let group = indexed.firstIndex(where: { $0.index <= appliedIndex }) {
-            let count = min(indexed[group].reads.count, Self.maxReadyCount - ready.count)
-            ready += take(indexed[group].reads[..<count])
-            if count == indexed[group].reads.count {
-                indexed.remove(at: group)
-            } else {
-                indexed[group].reads.removeFirst(count)
+        while ready.count < Self.maxReadyCount, let key = backlog.popFirst() {
+            if let read = readsByKey.removeValue(forKey: key) { ready.append(read) }
+        }
+        while let group = indexed.firstIndex(where: { $0.index <= appliedIndex }) {
+            for waiting in indexed.remove(at: group).reads {
+                if ready.count >= Self.maxReadyCount, readsByKey[waiting.key]?.readsStore == true {
+                    backlog.append(waiting.key)
+                } else if let read = readsByKey.removeValue(forKey: waiting.key) {
+                    ready.append(read)
+                }
             }
         }
         return ready

@@ -41,7 +41,7 @@ package final class Reads: Component {
         if isSerializable {
             txns.execute(request, from: sender, token)
         } else {
-            afterCommittedEntries(respondingTo: token) { [txns] in txns.execute(request, from: sender, token) }
+            add(.txn(request, sender, token), for: token, deadline: state.requestDeadline)
         }
     }
 
@@ -113,13 +113,10 @@ package final class Reads: Component {
     }
 
     private func add(_ read: PendingReads.Read, for token: RequestToken?, deadline: UInt64) {
-        let mustWait = hasReady
         pending.add(read, for: token, deadline: deadline)
-        if !mustWait { startReads() }
+        // A backlog continues once per step.
+        if !pending.hasBacklog { startReads() }
     }
-
-    /// Whether reads can start in the next step.
-    private var hasReady: Bool { pending.hasReady(appliedIndex: state.raft.log.appliedIndex) }
 
     /// Requests a read index for newly arrived reads, and starts the reads whose index is applied.
     private func startReads() {
@@ -128,6 +125,7 @@ package final class Reads: Component {
         for read in pending.takeReady(appliedIndex: state.raft.log.appliedIndex) {
             switch read {
             case .range(let request, let sender, let token): start(request, from: sender, token)
+            case .txn(let request, let sender, let token): txns.execute(request, from: sender, token)
             case .other(let completion): completion(.success(()))
             }
         }
@@ -149,7 +147,7 @@ package final class Reads: Component {
         for readState in readStates { pending.received(readState.context, index: readState.index) }
     }
 
-    var nextDeadline: UInt64 { hasReady ? 0 : pending.nextDeadline }
+    var nextDeadline: UInt64 { pending.nextDeadline }
 
     /// Rejects the reads that have timed out, and requests the read index again if there was no response in time. The
     /// request or the response may have been lost.
@@ -184,7 +182,7 @@ package final class Reads: Component {
 
     private func fail(_ read: PendingReads.Read, _ failure: PendingReads.Failure) {
         switch read {
-        case .range(_, _, let token): state.reject(token, failure.etcdError)
+        case .range(_, _, let token), .txn(_, _, let token): state.reject(token, failure.etcdError)
         case .other(let completion): completion(.failure(failure))
         }
     }
