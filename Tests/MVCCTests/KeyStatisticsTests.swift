@@ -57,6 +57,16 @@ import Testing
         #expect(prefixes(bench, "/r/").prefixes.map(\.keys) == [2, 1] && prefixes(bench, "/r/").total?.keys == 4)
     }
 
+    @Test func theEstimateOfASortedRangeIncludesAllItsKeys() throws {
+        let bench = try Bench()
+        for number in 100..<400 { try bench.put("\(number)") }
+        var request = RangeRequest()
+        (request.key, request.rangeEnd, request.limit) = ([0], [0], 1)
+        let unsorted = bench.mvcc.estimatedByteCount(of: request)
+        (request.sortTarget, request.sortOrder) = (.mod, .descend)
+        #expect(bench.mvcc.estimatedByteCount(of: request) == unsorted + 300 * 56)
+    }
+
     @Test func estimatesRespectTheLimit() throws {
         let bench = try Bench()
         for number in 100..<400 { try bench.put("\(number)", String(repeating: "v", count: 1000)) }

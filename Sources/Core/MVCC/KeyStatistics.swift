@@ -101,6 +101,7 @@ extension MVCCStore {
     }
 
     /// Estimates the length in bytes of the records that a range reads, from the current keys. A single key counts as nothing.
+    /// A sorted range also needs memory for each key, whatever its limit.
     package func estimatedByteCount(of request: RangeRequest) -> Int {
         if request.rangeEnd.isEmpty || request.countOnly { return 0 }
         let range = KeyRange(request)
@@ -111,10 +112,11 @@ extension MVCCStore {
         } entry: {
             byteCount += $0.liveByteCount
         }
-        guard request.limit > 0, request.sortTarget != .value,
-            case let count = index.liveCount(from: range.lower, to: range.upper),
-            request.limit < count
-        else { return byteCount }
-        return byteCount / count * Int(request.limit)
+        let count = index.liveCount(from: range.lower, to: range.upper)
+        let sortedByteCount = RangeOrder(request) == nil ? 0 : count * MemoryLayout<RangeCandidate>.stride
+        guard request.limit > 0, request.sortTarget != .value, request.limit < count else {
+            return byteCount + sortedByteCount
+        }
+        return byteCount / count * Int(request.limit) + sortedByteCount
     }
 }
