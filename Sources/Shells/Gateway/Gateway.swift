@@ -40,7 +40,7 @@ package final class Gateway: Sendable {
     @discardableResult
     package func listen(host: String, port: UInt16) throws -> UInt16 {
         let listener = try ServerBootstrap(group: group)
-            .serverChannelOption(.backlog, value: 1024)
+            .serverChannelOption(.backlog, value: 4096)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelOption(.autoRead, value: false)
             .childChannelOption(.socketOption(.so_keepalive), value: 1)

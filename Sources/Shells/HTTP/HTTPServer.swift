@@ -145,7 +145,7 @@ package final class HTTPServer: Sendable {
         _ address: ListenAddress, _ tls: TLSHandlers?, _ sharesPort: Bool, _ port: HTTPPort
     ) -> EventLoopFuture<any Channel> {
         var bootstrap = ServerBootstrap(group: group)
-            .serverChannelOption(.backlog, value: 128)
+            .serverChannelOption(.backlog, value: 4096)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelOption(.autoRead, value: false)
             .childChannelOption(.socketOption(.so_keepalive), value: 1)

@@ -62,7 +62,6 @@ package struct PeerTransportSettings: Sendable {
         self.clock = clock
         server = HTTPServerSettings()
         server.inputChunkByteCount = 64 << 10
-        server.maxConnectionCount = 1024
         // Snapshots have their own limit.
         server.maxBodyByteCount = .max
         server.progressExtendsTimeout = true
