@@ -267,6 +267,23 @@ def test_a_long_read_only_transaction(server):
     check("each range finds the greatest value", [item["response_range"]["kvs"][0]["value"] for item in response["responses"]] == [b"99"] * 100)
 
 
+def test_many_requests_that_a_follower_forwards():
+    def opened_connections():
+        with open("/proc/net/snmp", encoding="ascii") as file:
+            names, values = (line.split() for line in file if line.startswith("Tcp:"))
+        return int(values[names.index("ActiveOpens")])
+
+    with Cluster(["martlet"] * 2, Settings(election=2000)) as cluster:
+        follower = next(member for member in cluster.members if member is not cluster.leader())
+        with follower.client() as client:
+            client.call("Lease/LeaseGrant", ID=7, TTL=1000)
+            before, ask = opened_connections(), client.channel.unary_unary("/etcdserverpb.Lease/LeaseTimeToLive")
+            for _ in range(3):
+                calls = [ask.future(encode("etcdserverpb.LeaseTimeToLiveRequest", {"ID": 7}), timeout=60) for _ in range(2000)]
+                check("all succeed", (codes := {call.code() for call in calls}) == {grpc.StatusCode.OK}, codes)
+            check("they share connections", (count := opened_connections() - before) < 1000, count)
+
+
 def test_many_messages_in_one_request(server):
     """With quadratic cost, each of the requests takes hours."""
     def create(**fields):

@@ -232,8 +232,7 @@ package final class EtcdServices: CallHandler {
         earlyMessages.remove(call)
         stream(call)?.ended(call)
         locks.cancel(RequestToken(call))
-        if case .failure = outcome { node.reads.cancel(RequestToken(call)) }
-        node.longRanges.cancel(RequestToken(call))
+        if case .failure = outcome { node.cancel(RequestToken(call)) }
         node.users.release(RequestToken(call))
         admission.end(call)
         audit?.end(call, outcome)

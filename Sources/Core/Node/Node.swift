@@ -22,6 +22,7 @@ package final class Node {
     package let state: NodeState
     package let peers: Peers
     package let peerRequests: PeerRequests
+    private let leaderRequests: LeaderRequests
     package let peerSnapshots: PeerSnapshots
     package let snapshotInstaller: SnapshotInstaller
     package let leadership: Leadership
@@ -65,7 +66,7 @@ package final class Node {
         needsInitialCheck = state.settings.checksCorruptionAtStart && !isNew
         peers = Peers(state)
         peerRequests = PeerRequests(state)
-        let leaderRequests = LeaderRequests(state, peerRequests: peerRequests)
+        leaderRequests = LeaderRequests(state, peerRequests: peerRequests)
         clock = RaftClock(state, peers: peers)
         leadership = Leadership(state, peers: peers)
         backend = Backend(state)
@@ -134,6 +135,14 @@ package final class Node {
     /// Time of the last `tick`, in nanoseconds of the monotonic clock.
     package var now: UInt64 { state.now }
     package var isStopped: Bool { state.isStopped }
+
+    /// Drops a request that has ended from all queues of reads and forwarded requests, without a response. No limit counts it
+    /// any longer. A proposal is still applied.
+    package func cancel(_ token: RequestToken) {
+        reads.cancel(token)
+        longRanges.cancel(token)
+        leaderRequests.cancel(token)
+    }
 
     /// Identifies the sender of a request by its token.
     package func sender(token: Bytes?) -> Sender { users.sender(token: token) }

@@ -45,8 +45,8 @@ package final class HTTPClient {
     private var idle: [HTTPEndpoint: [HTTPClientConnection]] = [:]
     private var isStopped = false
 
-    /// Maximum number of idle connections per endpoint: the number of concurrent messages to a peer.
-    private static let maxIdleCount = 4
+    /// Maximum number of idle connections per endpoint: the number of requests that a member forwards to its leader at a time.
+    private static let maxIdleCount = 256
 
     /// - Parameter tls: Encrypts connections to `https` and `unixs` endpoints; nil to reject these.
     package init(eventLoop: any EventLoop, connectTimeoutMilliseconds: Int64, tls: TLSHandlers? = nil) {

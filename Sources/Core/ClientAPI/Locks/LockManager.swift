@@ -85,8 +85,7 @@ final class LockManager {
         case .observing: node.watches.close(token)
         default: break
         }
-        node.reads.cancel(token)
-        node.longRanges.cancel(token)
+        node.cancel(token)
         calls[token] = nil
     }
 

@@ -142,7 +142,7 @@ package final class LeaseKeeper: Component {
     }
 
     private func serveAfterCommittedEntries(_ request: Request) {
-        reads.afterCommittedEntries(deadline: request.deadline) { [unowned self] result in
+        reads.afterCommittedEntries(for: request.token, deadline: request.deadline) { [unowned self] result in
             switch result {
             case .success: serve(request)
             case .failure(.leaderChanged): forward(request)

@@ -1,4 +1,5 @@
 internal import Apply
+internal import DequeModule
 internal import Membership
 internal import Primitives
 internal import Raft
@@ -7,6 +8,12 @@ internal import Raft
 /// to live, and promotions of learners. Failed attempts are repeated until there is a response or the client's deadline
 /// has passed (etcd v3.6 `server/etcdserver/v3_server.go`, `LeaseRenew`, `LeaseTimeToLive`; `server.go`,
 /// `PromoteMember`).
+///
+/// ```
+/// ready ──> sent ──> completed
+///   └── retries <──┘
+/// ```
+/// Each attempt needs a connection to the leader, so only `maxSlotCount` are sent at a time.
 final class LeaderRequests: Component {
     /// The end of a forwarded request.
     enum Outcome {
@@ -18,26 +25,33 @@ final class LeaderRequests: Component {
     private struct Request {
         var kind: PeerRequest.Kind
         var token: RequestToken
-        /// Deadline of the client, and earliest time of the next attempt, in nanoseconds of the monotonic clock.
-        var deadline: UInt64
-        var nextAttempt: UInt64
         /// Handles the outcome. Returns false if the request must be sent again.
         var complete: (Outcome) -> Bool
     }
 
+    /// A time in nanoseconds of the monotonic clock, and the number of the request that waits for it.
+    private typealias Timer = (time: UInt64, number: UInt64)
+
+    private static let maxSlotCount = 256
+    /// Time in nanoseconds after which an attempt loses its slot. Otherwise, attempts at a silent former leader, or renewals
+    /// that wait for the revocation of their lease, would delay all others.
+    private static let slotNanoseconds: UInt64 = 1_000_000_000
+    /// Time between a failed attempt and the next one, in nanoseconds.
+    private static let retryNanoseconds: UInt64 = 50_000_000
+
     private let state: NodeState
     private let peerRequests: PeerRequests
-    /// Requests that wait for a leader or for their next attempt.
-    private var waiting: [Request] = []
-    /// Requests that were sent to the leader, by their numbers.
-    private var sent: [UInt64: Request] = [:]
+    /// The requests whose clients wait, by their numbers. The queues below can also contain the numbers of others.
+    private var requests: [UInt64: Request] = [:]
+    private var numbers: [RequestToken: UInt64] = [:]
     private var lastNumber: UInt64 = 0
-    /// No request has an earlier deadline or next attempt than these times.
-    private var earliestDeadline = UInt64.max
-    private var earliestAttempt = UInt64.max
-
-    /// Time between a failed attempt and the next one, in nanoseconds.
-    private static let retryDelay: UInt64 = 50_000_000
+    /// Requests that wait for a leader or for a slot.
+    private var ready: Deque<UInt64> = []
+    /// The clients' deadlines and the times of the next attempts, each in order.
+    private var deadlines: Deque<Timer> = []
+    private var retries: Deque<Timer> = []
+    /// The times at which the attempts lose their slots, by the numbers of their requests.
+    private var slots: [UInt64: UInt64] = [:]
 
     init(_ state: NodeState, peerRequests: PeerRequests) {
         self.state = state
@@ -51,67 +65,78 @@ final class LeaderRequests: Component {
     func forward(
         _ kind: PeerRequest.Kind, _ token: RequestToken, deadline: UInt64, complete: @escaping (Outcome) -> Bool
     ) {
-        wait(Request(kind: kind, token: token, deadline: deadline, nextAttempt: state.now, complete: complete))
+        lastNumber += 1
+        requests[lastNumber] = Request(kind: kind, token: token, complete: complete)
+        numbers[token] = lastNumber
+        ready.append(lastNumber)
+        // Only a request that has already waited elsewhere can have an earlier deadline than the previous ones.
+        let position = deadlines.lastIndex { $0.time <= deadline }.map { $0 + 1 } ?? 0
+        deadlines.insert((deadline, lastNumber), at: position)
     }
 
-    private func wait(_ request: Request) {
-        waiting.append(request)
-        earliestDeadline = min(earliestDeadline, request.deadline)
-        earliestAttempt = min(earliestAttempt, request.nextAttempt)
+    /// Drops the request of a client that has gone. Other tokens are ignored.
+    func cancel(_ token: RequestToken) {
+        if let number = numbers[token] { take(number) }
     }
 
-    var nextDeadline: UInt64 { min(earliestDeadline, state.hasLeader ? earliestAttempt : .max) }
+    /// Removes and returns a request; nil if it has ended.
+    @discardableResult
+    private func take(_ number: UInt64) -> Request? {
+        guard let request = requests.removeValue(forKey: number) else { return nil }
+        if numbers[request.token] == number { numbers[request.token] = nil }
+        while let first = deadlines.first, requests[first.number] == nil { deadlines.removeFirst() }
+        while let first = ready.first, requests[first] == nil { ready.removeFirst() }
+        return request
+    }
+
+    /// The leader, if it is another member and this member has applied its addition.
+    private var remoteLeader: ClusterMember? {
+        guard !state.isLeader, let leader = state.applier.cluster.member(state.raft.leader) else { return nil }
+        return leader.peerURLs.isEmpty ? nil : leader
+    }
+
+    var nextDeadline: UInt64 {
+        let timer = min(deadlines.first?.time ?? .max, retries.first?.time ?? .max)
+        guard !ready.isEmpty, state.isLeader || remoteLeader != nil else { return timer }
+        return state.isLeader || slots.count < Self.maxSlotCount ? 0 : slots.values.reduce(timer, min)
+    }
 
     /// Rejects the requests that have timed out.
     func tick() {
-        guard state.now >= earliestDeadline else { return }
-        var expired = waiting.filter { $0.deadline <= state.now }
-        waiting.removeAll { $0.deadline <= state.now }
-        for number in sent.keys.sorted() {
-            guard let request = sent[number], request.deadline <= state.now else { continue }
-            sent[number] = nil
-            expired.append(request)
+        while let first = deadlines.first, first.time <= state.now {
+            guard let request = take(first.number) else { unreachable("the first deadline belongs to a request") }
+            state.reject(request.token, state.hasLeader ? .timeout : .noLeader)
         }
-        let deadlines = waiting.lazy.map(\.deadline).min() ?? .max
-        earliestDeadline = min(deadlines, sent.values.lazy.map(\.deadline).min() ?? .max)
-        for request in expired { state.reject(request.token, state.hasLeader ? .timeout : .noLeader) }
     }
 
     /// Sends the queued requests to the leader.
     func step() {
-        guard state.hasLeader, state.now >= earliestAttempt else { return }
-        let ready = waiting.filter { $0.nextAttempt <= state.now }
-        waiting.removeAll { $0.nextAttempt <= state.now }
-        earliestAttempt = waiting.lazy.map(\.nextAttempt).min() ?? .max
-        for request in ready {
-            if state.isLeader {
-                reached(.nodeBecameLeaderDuringRequest)
-                _ = request.complete(.isLeader)
+        while let first = retries.first, first.time <= state.now {
+            retries.removeFirst()
+            if requests[first.number] != nil { ready.append(first.number) }
+        }
+        if ready.isEmpty { return }
+        if state.isLeader {
+            reached(.nodeBecameLeaderDuringRequest)
+            for number in exchange(&ready, with: []) { _ = take(number)?.complete(.isLeader) }
+        } else if let leader = remoteLeader {
+            if slots.count == Self.maxSlotCount { slots = slots.filter { $0.value > state.now } }
+            while slots.count < Self.maxSlotCount, let number = ready.popFirst() { send(number, to: leader) }
+        }
+    }
+
+    private func send(_ number: UInt64, to leader: ClusterMember) {
+        guard let kind = requests[number]?.kind else { return }
+        slots[number] = state.now + Self.slotNanoseconds
+        peerRequests.send(kind, to: leader) { [unowned self] result in
+            slots[number] = nil
+            guard let request = requests[number] else { return }
+            if request.complete(.response(result)) {
+                take(number)
             } else {
-                send(request)
+                reached(.nodeLeaderRequestRetried)
+                retries.append((state.now + Self.retryNanoseconds, number))
             }
         }
-    }
-
-    private func send(_ request: Request) {
-        guard let leader = state.applier.cluster.member(state.raft.leader), !leader.peerURLs.isEmpty else {
-            // This member has not applied the addition of the leader yet.
-            return retry(request, after: state.settings.electionTimeoutNanoseconds)
-        }
-        lastNumber += 1
-        let number = lastNumber
-        sent[number] = request
-        peerRequests.send(request.kind, to: leader) { [unowned self] result in
-            // A request that has timed out is no longer here.
-            guard let request = sent.removeValue(forKey: number), !request.complete(.response(result)) else { return }
-            reached(.nodeLeaderRequestRetried)
-            retry(request, after: Self.retryDelay)
-        }
-    }
-
-    private func retry(_ request: Request, after delay: UInt64) {
-        var request = request
-        request.nextAttempt = state.now + delay
-        wait(request)
     }
 }

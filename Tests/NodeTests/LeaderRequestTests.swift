@@ -1,0 +1,54 @@
+import EtcdMessages
+import Node
+import Primitives
+import Testing
+
+/// Many requests that a follower forwards to its leader at the same time.
+@Suite struct LeaderRequestTests {
+    /// Starts renewals, which only reach the leader if the test passes them on.
+    private func renew(count: Int, at follower: TestMember) -> [RequestToken] {
+        let tokens = (0..<count).map { _ in follower.token() }
+        for token in tokens { follower.node.leases.keepAlive(LeaseID(7), token) }
+        follower.pump()
+        return tokens
+    }
+
+    @Test func onlySomeAreSentAtATime() throws {
+        let cluster = try TestCluster.ready()
+        defer { cluster.close() }
+        let follower = try cluster.followers()[0]
+        let tokens = renew(count: 1000, at: follower)
+        #expect(follower.requests.count == 256)
+        cluster.settle()
+        #expect(tokens.allSatisfy { (try? follower.reply(to: $0)?.get()) != nil })
+    }
+
+    @Test func attemptsWithoutAResponseDelayOthersForASecond() throws {
+        let cluster = try TestCluster.ready()
+        defer { cluster.close() }
+        let follower = try cluster.followers()[0]
+        let tokens = renew(count: 300, at: follower)
+        follower.requests = []
+        cluster.advance(milliseconds: 900)
+        #expect(!tokens.contains(where: follower.hasResponse))
+        cluster.advance(milliseconds: 200)
+        #expect(tokens.filter(follower.hasResponse) == Array(tokens[256...]))
+        cluster.advance(milliseconds: 7000)
+        #expect(tokens[..<256].allSatisfy { follower.reply(to: $0) == .failure(.timeout) })
+    }
+
+    @Test func cancelledRequestsAreNeitherSentNorRepeated() throws {
+        let cluster = try TestCluster.ready()
+        defer { cluster.close() }
+        let follower = try cluster.followers()[0]
+        let tokens = renew(count: 1000, at: follower)
+        for token in tokens.dropLast() { follower.node.cancel(token) }
+        for request in exchange(&follower.requests, with: []) {
+            follower.node.peerRequests.completed(request.number, .failure(.unreachable("connection refused")))
+        }
+        follower.advance(milliseconds: 100)
+        #expect(follower.requests.count == 1)
+        cluster.advance(milliseconds: 8000)
+        #expect(tokens.filter(follower.hasResponse) == [tokens[999]])
+    }
+}
