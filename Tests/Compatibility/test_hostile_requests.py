@@ -281,7 +281,17 @@ def test_many_requests_that_a_follower_forwards():
             for _ in range(3):
                 calls = [ask.future(encode("etcdserverpb.LeaseTimeToLiveRequest", {"ID": 7}), timeout=60) for _ in range(2000)]
                 check("all succeed", (codes := {call.code() for call in calls}) == {grpc.StatusCode.OK}, codes)
-            check("they share connections", (count := opened_connections() - before) < 1000, count)
+            check("they share connections", (count := opened_connections() - before) < 4000, count)
+
+
+def test_many_keys_of_a_lease_at_a_follower():
+    with Cluster(["martlet"] * 2, Settings(election=2000)) as cluster:
+        follower = next(member for member in cluster.members if member is not cluster.leader())
+        with follower.client() as client:
+            client.call("Lease/LeaseGrant", ID=7, TTL=1000)
+            for batch in range(18):
+                client.call("KV/Txn", success=[{"request_put": {"key": b"%d/%d/" % (batch, number) + bytes(10_000), "lease": 7}} for number in range(100)])
+            check("the follower returns 18 MB of keys", len(client.call("Lease/LeaseTimeToLive", ID=7, keys=True)["keys"]) == 1800)
 
 
 def test_many_messages_in_one_request(server):

@@ -23,18 +23,36 @@ import Testing
         #expect(tokens.allSatisfy { (try? follower.reply(to: $0)?.get()) != nil })
     }
 
-    @Test func attemptsWithoutAResponseDelayOthersForASecond() throws {
+    @Test func slowAttemptsLeadToMoreUpToALimit() throws {
         let cluster = try TestCluster.ready()
         defer { cluster.close() }
         let follower = try cluster.followers()[0]
-        let tokens = renew(count: 300, at: follower)
-        follower.requests = []
-        cluster.advance(milliseconds: 900)
-        #expect(!tokens.contains(where: follower.hasResponse))
-        cluster.advance(milliseconds: 200)
-        #expect(tokens.filter(follower.hasResponse) == Array(tokens[256...]))
-        cluster.advance(milliseconds: 7000)
-        #expect(tokens[..<256].allSatisfy { follower.reply(to: $0) == .failure(.timeout) })
+        let tokens = renew(count: 3000, at: follower)
+        var counts = [exchange(&follower.requests, with: []).count]
+        for _ in 0..<8 {
+            follower.advance(milliseconds: 100)
+            counts.append(exchange(&follower.requests, with: []).count)
+        }
+        #expect(counts == repeatElement(256, count: 8) + [0])
+        cluster.advance(milliseconds: 7100)
+        #expect(tokens.allSatisfy { follower.reply(to: $0) == .failure(.timeout) })
+    }
+
+    @Test func attemptsAtAFormerLeaderDelayNoOthers() throws {
+        let cluster = try TestCluster.ready()
+        defer { cluster.close() }
+        let (leader, follower, successor) = (
+            try cluster.theLeader(), try cluster.followers()[0], try cluster.followers()[1]
+        )
+        _ = renew(count: 2048, at: follower)
+        for _ in 0..<8 { follower.advance(milliseconds: 100) }
+        try #require(exchange(&follower.requests, with: []).count == 2048)
+        let next = renew(count: 1, at: follower)[0]
+        #expect(follower.requests.isEmpty)
+        leader.node.leadership.move(to: successor.node.memberID, leader.token())
+        leader.pump()
+        cluster.advance(milliseconds: 300)
+        #expect(try follower.reply(to: next)?.get() != nil)
     }
 
     @Test func cancelledRequestsAreNeitherSentNorRepeated() throws {

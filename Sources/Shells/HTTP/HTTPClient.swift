@@ -45,7 +45,7 @@ package final class HTTPClient {
     private var idle: [HTTPEndpoint: [HTTPClientConnection]] = [:]
     private var isStopped = false
 
-    /// Maximum number of idle connections per endpoint: the number of requests that a member forwards to its leader at a time.
+    /// Maximum number of idle connections per endpoint: the number of requests that a member usually forwards at a time.
     private static let maxIdleCount = 256
 
     /// - Parameter tls: Encrypts connections to `https` and `unixs` endpoints; nil to reject these.

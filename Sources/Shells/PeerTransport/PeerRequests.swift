@@ -1,3 +1,4 @@
+internal import EtcdMessages
 internal import HTTP
 internal import HTTPMessages
 internal import NIOCore
@@ -17,6 +18,10 @@ enum PeerRequests {
         httpRequest.fields = message.fields
         if message.method == "POST" || !message.body.isEmpty { httpRequest.body = message.body }
         httpRequest.isRepeatable = request.kind.isRepeatable
+        // The response can contain all keys of a lease.
+        if case .leaseTimeToLive(let message) = request.kind, message.keys {
+            httpRequest.maxResponseByteCount = 1 << 30
+        }
         tryNext(request, httpRequest, PeerEndpoints(request.peerURLs).all[...], hub, lastError: "the peer has no URL")
     }
 

@@ -13,7 +13,8 @@ internal import Raft
 /// ready ──> sent ──> completed
 ///   └── retries <──┘
 /// ```
-/// Each attempt needs a connection to the leader, so only `maxSlotCount` are sent at a time.
+/// Each attempt needs a connection to the leader. A burst therefore shares `maxSlotCount` connections, and only attempts that
+/// are slow lead to more, up to `maxAttemptCount`.
 final class LeaderRequests: Component {
     /// The end of a forwarded request.
     enum Outcome {
@@ -33,9 +34,11 @@ final class LeaderRequests: Component {
     private typealias Timer = (time: UInt64, number: UInt64)
 
     private static let maxSlotCount = 256
-    /// Time in nanoseconds after which an attempt loses its slot. Otherwise, attempts at a silent former leader, or renewals
-    /// that wait for the revocation of their lease, would delay all others.
-    private static let slotNanoseconds: UInt64 = 1_000_000_000
+    /// Time in nanoseconds after which an attempt loses its slot. Otherwise, a distant leader or an unreachable URL would limit
+    /// the rate of renewals.
+    private static let slotNanoseconds: UInt64 = 100_000_000
+    /// Maximum number of attempts in progress at one member. Those at a silent former leader must not delay the others.
+    private static let maxAttemptCount = 2048
     /// Time between a failed attempt and the next one, in nanoseconds.
     private static let retryNanoseconds: UInt64 = 50_000_000
 
@@ -52,6 +55,7 @@ final class LeaderRequests: Component {
     private var retries: Deque<Timer> = []
     /// The times at which the attempts lose their slots, by the numbers of their requests.
     private var slots: [UInt64: UInt64] = [:]
+    private var attemptCounts: [MemberID: Int] = [:]
 
     init(_ state: NodeState, peerRequests: PeerRequests) {
         self.state = state
@@ -89,15 +93,17 @@ final class LeaderRequests: Component {
         return request
     }
 
-    /// The leader, if it is another member and this member has applied its addition.
-    private var remoteLeader: ClusterMember? {
-        guard !state.isLeader, let leader = state.applier.cluster.member(state.raft.leader) else { return nil }
-        return leader.peerURLs.isEmpty ? nil : leader
+    /// The leader, if it is another member that can receive a further attempt. This member may not have applied its addition yet.
+    private var availableLeader: ClusterMember? {
+        guard !state.isLeader, let leader = state.applier.cluster.member(state.raft.leader), !leader.peerURLs.isEmpty,
+            attemptCounts[leader.id, default: 0] < Self.maxAttemptCount
+        else { return nil }
+        return leader
     }
 
     var nextDeadline: UInt64 {
         let timer = min(deadlines.first?.time ?? .max, retries.first?.time ?? .max)
-        guard !ready.isEmpty, state.isLeader || remoteLeader != nil else { return timer }
+        guard !ready.isEmpty, state.isLeader || availableLeader != nil else { return timer }
         return state.isLeader || slots.count < Self.maxSlotCount ? 0 : slots.values.reduce(timer, min)
     }
 
@@ -119,17 +125,21 @@ final class LeaderRequests: Component {
         if state.isLeader {
             reached(.nodeBecameLeaderDuringRequest)
             for number in exchange(&ready, with: []) { _ = take(number)?.complete(.isLeader) }
-        } else if let leader = remoteLeader {
-            if slots.count == Self.maxSlotCount { slots = slots.filter { $0.value > state.now } }
-            while slots.count < Self.maxSlotCount, let number = ready.popFirst() { send(number, to: leader) }
+            return
+        }
+        if slots.count == Self.maxSlotCount { slots = slots.filter { $0.value > state.now } }
+        while slots.count < Self.maxSlotCount, let leader = availableLeader, let number = ready.popFirst() {
+            send(number, to: leader)
         }
     }
 
     private func send(_ number: UInt64, to leader: ClusterMember) {
         guard let kind = requests[number]?.kind else { return }
         slots[number] = state.now + Self.slotNanoseconds
-        peerRequests.send(kind, to: leader) { [unowned self] result in
+        attemptCounts[leader.id, default: 0] += 1
+        peerRequests.send(kind, to: leader) { [unowned self, id = leader.id] result in
             slots[number] = nil
+            attemptCounts[id, default: 0] -= 1
             guard let request = requests[number] else { return }
             if request.complete(.response(result)) {
                 take(number)
