@@ -129,6 +129,14 @@ import Testing
         #expect(member.unsent?.map { $0.response.body.lentByteCount > 0 } == [true, false, true])
     }
 
+    @Test func keysThatAreCollectedForSortingUseTheBudget() throws {
+        let member = try member()
+        _ = list(member) { ($0.sortTarget, $0.sortOrder, $0.limit) = (.mod, .descend, 1) }
+        let before = member.node.longRanges.usedByteCount
+        member.runReader()
+        #expect(member.node.longRanges.usedByteCount == before + 16 * 56)
+    }
+
     @Test func cancelledRangesAreNotContinued() throws {
         let member = try member { $0.responseByteCount = 100 }
         let viewCount = member.node.store.openViewCount

@@ -87,10 +87,10 @@ package final class LongRanges: Component {
         state.emit(.read(.range(reserving(job.maxByteCount, for: job))))
     }
 
-    /// Sets a range's part of the budget to its response so far and some further bytes.
+    /// Sets a range's part of the budget to its memory so far and some further bytes.
     private func reserving(_ byteCount: Int, for job: RangeJob) -> RangeJob {
         var updated = job
-        updated.reservedByteCount = job.range.cursor.body.memoryByteCount + byteCount
+        updated.reservedByteCount = job.range.cursor.memoryByteCount + byteCount
         readingByteCount += updated.reservedByteCount - job.reservedByteCount
         return updated
     }
