@@ -303,6 +303,7 @@ let package = Package(
                 "Replica", "Server", "SimulatedPlatform", "Snapshots", "Store", "Watch", "WriteAheadLog",
                 .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOEmbedded", package: "swift-nio"),
+                .product(name: "NIOSSL", package: "swift-nio-ssl"),
             ], path: "Tests/FuzzTargets", swiftSettings: testSettings + [fuzzing]),
         .target(name: "CFuzzer", path: "Fuzz/CFuzzer"),
         .executableTarget(

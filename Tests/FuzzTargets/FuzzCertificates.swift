@@ -8,7 +8,7 @@ private let folder = "/dev/shm/martlet-fuzz-\(getpid())"
 private let input = folder + "/input"
 
 /// The files of a valid server. The first certificate is its own authority.
-private let validFiles: CertificateFiles = {
+let validCertificateFiles: CertificateFiles = {
     var files = CertificateFiles()
     files.certificate = folder + "/certificate"
     files.key = folder + "/key"
@@ -24,13 +24,13 @@ private let validFiles: CertificateFiles = {
     return files
 }()
 
-private let valid: Certificates? = try? Certificates(validFiles)
+private let valid: Certificates? = try? Certificates(validCertificateFiles)
 
 /// Reads the input as a file of the operator or as a certificate from any client. The first byte selects the kind of data.
 func fuzzCertificates(_ data: Bytes) {
     guard data.count > 0, let valid else { return }
     let bytes = Bytes(data[1...])
-    var files = validFiles
+    var files = validCertificateFiles
     switch data[0] & 3 {
     case 0:
         (files.certificate, files.key) = (input, input)

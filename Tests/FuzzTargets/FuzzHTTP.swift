@@ -1,3 +1,4 @@
+import Certificates
 import ClientAPI
 import EtcdMessages
 import HTTP
@@ -19,18 +20,29 @@ private let server: HTTPServer = {
     return HTTPServer(settings: settings)
 }()
 
+private let tlsHandlers: TLSHandlers? = {
+    var files = CertificateFiles()
+    (files.certificate, files.key) = (validCertificateFiles.certificate, validCertificateFiles.key)
+    return try? TLSHandlers(CertificateStore(files, reportFailure: { _ in }), as: .server)
+}()
+
 /// Sends requests and WebSocket frames through the pipeline of the client port, in any order and in any chunks.
-func fuzzHTTP(_ choices: Choices, _ traffic: Traffic) {
+///
+/// - Parameter isSecure: Whether the connection has TLS. The client then also sends invalid records and `close_notify`.
+func fuzzHTTP(_ choices: Choices, _ traffic: Traffic, isSecure: Bool) {
     let host = GatewayHost(gateway, base: FuzzTransport(traffic), traffic)
     let services = EchoServices(host.transport)
-    let socket = FuzzSocket(traffic)
+    let tls = isSecure ? try? FuzzTLSClient(choices) : nil
+    assertAlways(!isSecure || tls != nil && tlsHandlers != nil, "TLS is available")
+    let socket = FuzzSocket(traffic, tls: tls)
     let channel = socket.channel
     let access = choices.oneIn(4) ? HTTPAccess(origins: ["http://a"], hosts: ["a"]) : HTTPAccess()
     let probes = Inbox<HTTPCall>()
     let monitoring = HTTPPort(MonitoringRoutes.all, access: access) { probes.put($0) }
     do {
         try channel.pipeline.syncOperations.addHandler(socket)
-        try server.serve(channel, host.port.port(access: access, others: monitoring)).wait()
+        let port = host.port.port(access: access, others: monitoring)
+        try server.serve(channel, port, isSecure ? tlsHandlers : nil).wait()
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
         channel.read()
     } catch {
@@ -48,8 +60,9 @@ func fuzzHTTP(_ choices: Choices, _ traffic: Traffic) {
     func settle() { while [socket.turn(), serve()].contains(true) {} }
     let client = HTTPGenerator(choices: choices)
     var waitCount = 0
+    if isSecure, !choices.oneIn(8) { settle() }
     while !choices.isEmpty, channel.isActive {
-        switch choices.below(16) {
+        switch choices.below(isSecure ? 20 : 16) {
         case 0...9:
             socket.send(client.next(), readByteCount: choices.pick([FuzzSocket.maxReadByteCount, 2048, 61, 7, 1]))
         case 10: socket.isReading.toggle()
@@ -59,12 +72,18 @@ func fuzzHTTP(_ choices: Choices, _ traffic: Traffic) {
         case 13 where waitCount < 20:
             waitCount += 1
             channel.embeddedEventLoop.advanceTime(by: .milliseconds(600))
+        case 16: tls?.sendCloseNotification()
+        case 17: socket.sendRaw(choices.repeated(choices.bytes(maxCount: 16)))
+        case 18: channel.close(promise: nil)
+        case 19: socket.resetAfterOutput()
         default: settle()
         }
     }
     settle()
     channel.close(promise: nil)
+    channel.embeddedEventLoop.advanceTime(by: .seconds(6))
     settle()
+    tls?.finish()
     _ = try? channel.finish(acceptAlreadyClosed: true)
     assertAlways(server.isDrained && !host.hasOpenCalls, "a closed connection leaves no slot and no call")
 }

@@ -2,8 +2,8 @@ import NIOCore
 import NIOEmbedded
 import Primitives
 
-/// The first handler of an `EmbeddedChannel`. It adds the behaviour of a socket: input arrives only after a `read`, output
-/// waits for the client, and each direction closes separately. As with TLS, input that was sent before a close still arrives.
+/// The first handler of an `EmbeddedChannel`. It adds the behaviour of SwiftNIO's sockets: input arrives only after a `read`,
+/// output waits for the client, each direction closes separately, and a failed write delivers the remaining input.
 final class FuzzSocket: ChannelOutboundHandler {
     typealias OutboundIn = IOData
 
@@ -18,57 +18,75 @@ final class FuzzSocket: ChannelOutboundHandler {
     /// False while the client does not read.
     var isReading = true
     private let traffic: Traffic
+    /// Nil if the connection is not encrypted.
+    private let tls: FuzzTLSClient?
     private var input: ArraySlice<UInt8> = []
     private var readByteCount = maxReadByteCount
     private var isInputClosing = false
     private var isInputClosed = false
     private var isOutputClosed = false
-    private var isReset = false
-    /// Completes a close after the remaining input.
-    private var finishClose: (() -> Void)?
+    /// Number of writes that succeed before the server notices a reset; nil if the client has not reset the connection.
+    private var remainingWriteCount: Int?
+    private var isFailing = false
     private var isReadPending = false
     /// Number of responses that have begun since the channel was last writable.
     private var blockedResponseCount = 0
-    private var unsentByteCount = 0
+    private var unsent = ByteBuffer()
     private var promises: [EventLoopPromise<Void>] = []
 
-    init(_ traffic: Traffic) { self.traffic = traffic }
+    init(_ traffic: Traffic, tls: FuzzTLSClient?) {
+        self.traffic = traffic
+        self.tls = tls
+        channel.allowRemoteHalfClosure = true
+    }
 
     // MARK: Client
 
+    /// Sends bytes, which are encrypted if the connection has TLS.
     func send(_ bytes: Bytes, readByteCount: Int) {
-        guard !isInputClosing else { return }
-        input += bytes
+        if let tls { tls.send(bytes) } else { sendRaw(bytes) }
+        sendRaw([])
         // Thousands of tiny reads would be slow, and reach no further code.
         self.readByteCount = min(max(readByteCount, input.count / 128), Self.maxReadByteCount)
-        traffic.byteCount += bytes.count
+    }
+
+    /// Sends bytes as they are, behind all records of TLS.
+    func sendRaw(_ bytes: Bytes) {
+        let all = (tls?.takeRecords() ?? []) + bytes
+        guard !isInputClosing else { return }
+        input += all
+        traffic.byteCount += all.count
     }
 
     /// Ends the client's output. A second call resets the connection, which the server notices at its next flush.
-    func closeInput() { isReset = exchange(&isInputClosing, with: true) }
+    func closeInput() {
+        sendRaw([])
+        if exchange(&isInputClosing, with: true) { remainingWriteCount = 0 }
+    }
+
+    /// Resets the connection when the next output arrives.
+    func resetAfterOutput() { remainingWriteCount = remainingWriteCount ?? 1 }
 
     /// Runs one turn of the event loop. Returns false if no data moved.
     func turn() -> Bool {
         channel.embeddedEventLoop.run()
-        let hasMoved = [transmit(), receive()].contains(true)
+        let hasTransmitted = transmit()
+        sendRaw([])
+        let hasReceived = receive()
         channel.embeddedEventLoop.run()
-        return hasMoved
+        return hasTransmitted || hasReceived
     }
 
     private func transmit() -> Bool {
-        guard isReading, unsentByteCount > 0 else { return false }
-        unsentByteCount = 0
+        guard isReading, unsent.readableBytes > 0 || !promises.isEmpty else { return false }
+        let output = exchange(&unsent, with: ByteBuffer())
+        tls?.receive(output)
         for promise in exchange(&promises, with: []) { promise.succeed() }
         if !channel.isWritable, channel.isActive { setWritable(true) }
         return true
     }
 
     private func receive() -> Bool {
-        if let finish = finishClose.take() {
-            channel.pipeline.fireChannelRead(ByteBuffer(bytes: input.prefix(Self.maxReadByteCount)))
-            finish()
-            return true
-        }
         guard channel.isActive, isReadPending, !isInputClosed, !input.isEmpty || isInputClosing else { return false }
         isReadPending = false
         if input.isEmpty {
@@ -76,12 +94,16 @@ final class FuzzSocket: ChannelOutboundHandler {
             channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
             return true
         }
-        let chunk = ByteBuffer(bytes: input.prefix(readByteCount))
-        input = input.dropFirst(readByteCount)
-        channel.pipeline.fireChannelRead(chunk)
+        deliverChunk()
         channel.pipeline.fireChannelReadComplete()
         if channel.isActive, !isReadPending { channel.read() }
         return true
+    }
+
+    private func deliverChunk() {
+        let chunk = ByteBuffer(bytes: input.prefix(readByteCount))
+        input = input.dropFirst(readByteCount)
+        channel.pipeline.fireChannelRead(chunk)
     }
 
     private func setWritable(_ isWritable: Bool) {
@@ -96,37 +118,43 @@ final class FuzzSocket: ChannelOutboundHandler {
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         // Like a socket, traps if no handler has encoded the data.
-        let byteCount = unwrapOutboundIn(data).readableBytes
+        guard case .byteBuffer(let buffer) = unwrapOutboundIn(data) else { unreachable("a response is not a file") }
         guard channel.isActive, !isOutputClosed else { return promise?.fail(ChannelError.outputClosed) ?? () }
-        traffic.byteCount += byteCount
-        unsentByteCount += byteCount
+        traffic.byteCount += buffer.readableBytes
+        unsent.writeImmutableBuffer(buffer)
         assertAlways(
-            unsentByteCount <= Self.maxUnsentByteCount, "the output for a client that does not read is limited")
-        if !channel.isWritable, case .byteBuffer(let buffer) = unwrapOutboundIn(data),
-            buffer.readableBytesView.starts(with: "HTTP/1.".utf8)
-        {
+            unsent.readableBytes <= Self.maxUnsentByteCount, "the output for a client that does not read is limited")
+        if !channel.isWritable, buffer.readableBytesView.starts(with: "HTTP/1.".utf8) {
             blockedResponseCount += 1
             assertAlways(blockedResponseCount <= 2, "requests wait while their client does not read")
         }
         if let promise { promises.append(promise) }
-        if unsentByteCount > Self.highWaterByteCount, channel.isWritable { setWritable(false) }
+        if unsent.readableBytes > Self.highWaterByteCount, channel.isWritable { setWritable(false) }
     }
 
     func flush(context: ChannelHandlerContext) {
-        if isReset { channel.close(promise: nil) } else { _ = transmit() }
+        if unsent.readableBytes > 0, let count = remainingWriteCount {
+            guard count > 0 else { return failWrite(context) }
+            remainingWriteCount = count - 1
+        }
+        _ = transmit()
+    }
+
+    /// Reads the remaining input within the flush, and then closes without asking the other handlers.
+    private func failWrite(_ context: ChannelHandlerContext) {
+        guard channel.isActive, !exchange(&isFailing, with: true) else { return }
+        if !isReadPending { channel.read() }
+        if isReadPending, !input.isEmpty {
+            while channel.isActive, !input.isEmpty { deliverChunk() }
+            if channel.isActive { channel.pipeline.fireChannelReadComplete() }
+        }
+        close(context: context, mode: .all, promise: nil)
     }
 
     func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
-        guard mode == .all else {
-            isOutputClosed = true
-            return promise?.succeed() ?? ()
-        }
         isOutputClosed = true
+        guard mode == .all else { return promise?.succeed() ?? () }
         for promise in exchange(&promises, with: []) { promise.fail(ChannelError.ioOnClosedChannel) }
-        guard isReset || input.isEmpty || finishClose != nil else {
-            finishClose = { context.close(promise: promise) }
-            return
-        }
         context.close(promise: promise)
     }
 }

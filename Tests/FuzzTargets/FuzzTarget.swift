@@ -7,7 +7,7 @@ import Primitives
 /// `Fuzz/run` searches for new inputs, and `FuzzTargetsTests` replays the stored ones.
 package enum FuzzTarget: String, CaseIterable, Sendable {
     case messages, wal, bolt, snap, peer, certificates, users
-    case gateway, http, yaml, index, backup, replica
+    case gateway, http, https, yaml, index, backup, replica
 
     /// Creates the values that all inputs share, so that their cost is not charged to the first input.
     package func prepare() {
@@ -27,7 +27,8 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
         case .certificates: fuzzCertificates(input)
         case .users: fuzzUsers(input)
         case .gateway: fuzzGateway(choices, traffic)
-        case .http: fuzzHTTP(choices, traffic)
+        case .http: fuzzHTTP(choices, traffic, isSecure: false)
+        case .https: fuzzHTTP(choices, traffic, isSecure: true)
         case .yaml: fuzzYAML(input, traffic)
         case .index: fuzzIndex(choices, traffic)
         case .backup: fuzzBackup(choices, traffic)
@@ -44,6 +45,7 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
     private var baseByteCount: Int {
         switch self {
         case .messages, .snap, .peer, .gateway, .http: 1 << 20
+        case .https: 2 << 20
         case .wal, .bolt, .certificates, .users, .yaml, .index: 16 << 20
         case .backup, .replica: 64 << 20
         }
