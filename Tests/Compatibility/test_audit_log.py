@@ -25,7 +25,7 @@ def test_records(tmp_path):
         token = client.call("Auth/Authenticate", name=b"root", password=b"secret-password")["token"].decode()
         client.unary(PUT, b"\x0a\x01k\x12\x0csecret-value", metadata=(("token", token),))
         client.unary(PUT, b"\x0a\x01k\x12\x0csecret-value")
-        wait_until(lambda: len(records(path)) >= 6)
+        wait_until(lambda: [record["method"] for record in records(path)].count(PUT) == 2)
         found = records(path)[-2:]
         times, remotes = [record.pop("ts") for record in found], [record.pop("remote") for record in found]
         keys = [{"key": "k", "access": "write"}]
