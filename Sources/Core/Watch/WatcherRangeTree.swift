@@ -3,16 +3,16 @@ internal import Primitives
 /// An interval tree of watchers: ordered by the start of the key ranges, and each node has the maximum end of the
 /// ranges in its subtree (Cormen et al., chapter 14.3). Watchers with the same range share a node.
 ///
-/// The tree is balanced as a treap (Aragon and Seidel, 1989): each node has a pseudorandom priority that clients cannot
-/// influence, and parents have higher priorities than their children. The nodes are stored in one array and refer to
-/// each other by index.
+/// It is an AVL tree (Adelson-Velsky and Landis, 1962), so that no order of ranges makes it deep: the heights of two
+/// siblings differ by at most one. The nodes are stored in one array and refer to each other by index.
 struct WatcherRangeTree {
     private struct Node {
         let lower: Bytes
         let upper: Bytes?
         /// The maximum end of the ranges in this subtree; nil if one of them has no upper bound.
         var reach: Bytes?
-        let priority: UInt64
+        /// Number of nodes on the longest path of this subtree.
+        var height = 1
         var left: Int?
         var right: Int?
         var watchers = WatcherList(.index)
@@ -21,7 +21,9 @@ struct WatcherRangeTree {
     private var nodes: [Node] = []
     private var unused: [Int] = []
     private var root: Int?
-    private var lastPriority: UInt64 = 0x9e37_79b9_7f4a_7c15
+
+    /// Number of nodes on the longest path.
+    var height: Int { height(root) }
 
     // MARK: Searching
 
@@ -62,16 +64,11 @@ struct WatcherRangeTree {
             return position
         }
         if order < 0 {
-            let child = insert(watcher, nodes[position].left)
-            nodes[position].left = child
-            if nodes[child].priority > nodes[position].priority { return rotateRight(position, child) }
+            nodes[position].left = insert(watcher, nodes[position].left)
         } else {
-            let child = insert(watcher, nodes[position].right)
-            nodes[position].right = child
-            if nodes[child].priority > nodes[position].priority { return rotateLeft(position, child) }
+            nodes[position].right = insert(watcher, nodes[position].right)
         }
-        updateReach(position)
-        return position
+        return balance(position)
     }
 
     private mutating func remove(_ watcher: Watcher, _ position: Int?) -> Int? {
@@ -81,7 +78,7 @@ struct WatcherRangeTree {
             nodes[position].watchers.remove(watcher)
             guard nodes[position].watchers.isEmpty else { return position }
             let (left, right) = (nodes[position].left, nodes[position].right)
-            nodes[position] = Node(lower: [], upper: [], reach: [], priority: 0)
+            nodes[position] = Node(lower: [], upper: [], reach: [])
             unused.append(position)
             return join(left, right)
         }
@@ -90,30 +87,28 @@ struct WatcherRangeTree {
         } else {
             nodes[position].right = remove(watcher, nodes[position].right)
         }
-        updateReach(position)
-        return position
+        return balance(position)
     }
 
-    /// Merges two trees. All ranges in the first tree must sort before those in the second one.
+    /// Merges the two subtrees of a removed node.
     private mutating func join(_ left: Int?, _ right: Int?) -> Int? {
-        guard let left else { return right }
         guard let right else { return left }
-        if nodes[left].priority > nodes[right].priority {
-            nodes[left].right = join(nodes[left].right, right)
-            updateReach(left)
-            return left
-        }
-        nodes[right].left = join(left, nodes[right].left)
-        updateReach(right)
-        return right
+        let (first, rest) = removeFirst(right)
+        nodes[first].left = left
+        nodes[first].right = rest
+        return balance(first)
+    }
+
+    /// Detaches the first node of a subtree. Returns it, and the root of the others.
+    private mutating func removeFirst(_ position: Int) -> (first: Int, rest: Int?) {
+        guard let left = nodes[position].left else { return (position, nodes[position].right) }
+        let (first, rest) = removeFirst(left)
+        nodes[position].left = rest
+        return (first, balance(position))
     }
 
     private mutating func makeNode(_ watcher: Watcher) -> Int {
-        // xorshift (Marsaglia, 2003).
-        lastPriority ^= lastPriority << 13
-        lastPriority ^= lastPriority >> 7
-        lastPriority ^= lastPriority << 17
-        var node = Node(lower: watcher.lower, upper: watcher.upper, reach: watcher.upper, priority: lastPriority)
+        var node = Node(lower: watcher.lower, upper: watcher.upper, reach: watcher.upper)
         node.watchers.append(watcher)
         if let position = unused.popLast() {
             nodes[position] = node
@@ -134,23 +129,48 @@ struct WatcherRangeTree {
         }
     }
 
+    // MARK: Balancing
+
+    private func height(_ position: Int?) -> Int { position.map { nodes[$0].height } ?? 0 }
+
+    /// Returns by how much a node's left subtree is higher than its right one.
+    private func imbalance(_ position: Int) -> Int { height(nodes[position].left) - height(nodes[position].right) }
+
+    /// Updates a node after the height of one subtree has changed by at most one. Returns the node that is in its place then.
+    private mutating func balance(_ position: Int) -> Int {
+        let difference = imbalance(position)
+        assertAlways(abs(difference) <= 2, "the tree was balanced before the change")
+        if difference == 2, var left = nodes[position].left {
+            if imbalance(left) < 0, let inner = nodes[left].right { left = rotateLeft(left, inner) }
+            return rotateRight(position, left)
+        }
+        if difference == -2, var right = nodes[position].right {
+            if imbalance(right) > 0, let inner = nodes[right].left { right = rotateRight(right, inner) }
+            return rotateLeft(position, right)
+        }
+        update(position)
+        return position
+    }
+
     private mutating func rotateRight(_ position: Int, _ child: Int) -> Int {
         nodes[position].left = nodes[child].right
         nodes[child].right = position
-        updateReach(position)
-        updateReach(child)
+        update(position)
+        update(child)
         return child
     }
 
     private mutating func rotateLeft(_ position: Int, _ child: Int) -> Int {
         nodes[position].right = nodes[child].left
         nodes[child].left = position
-        updateReach(position)
-        updateReach(child)
+        update(position)
+        update(child)
         return child
     }
 
-    private mutating func updateReach(_ position: Int) {
+    /// Computes a node's height and reach from those of its children.
+    private mutating func update(_ position: Int) {
+        nodes[position].height = 1 + max(height(nodes[position].left), height(nodes[position].right))
         var reach = nodes[position].upper
         for child in [nodes[position].left, nodes[position].right] {
             guard let child, let current = reach else { continue }
