@@ -19,7 +19,6 @@ struct HealthService {
 
     /// A stream of the statuses of one service.
     private struct Watch {
-        let call: CallID
         let isKnown: Bool
         var lastSent: Status?
     }
@@ -31,30 +30,30 @@ struct HealthService {
     /// grpc-go's response to a `Check` of any other service (`health/server.go`).
     static let unknownService = EtcdError(.notFound, "unknown service")
 
-    private var watches: [Watch] = []
+    private var watches: [CallID: Watch] = [:]
     var isServing = true
 
     /// The status of the server as a whole.
     var status: Status { isServing ? .serving : .notServing }
 
     /// The calls of `Watch` in progress.
-    var watchingCalls: [CallID] { watches.map(\.call) }
+    var watchingCalls: [CallID] { watches.keys.sorted { $0.index < $1.index } }
 
     mutating func watch(_ call: CallID, isKnown: Bool) {
-        watches.append(Watch(call: call, isKnown: isKnown, lastSent: nil))
+        watches[call] = Watch(isKnown: isKnown, lastSent: nil)
     }
 
     mutating func forget(_ call: CallID) {
         if watches.isEmpty { return }
-        watches.removeAll { $0.call == call }
+        watches[call] = nil
     }
 
     /// Returns the status to send to a watching call; nil if it has already received the current one.
     mutating func nextStatus(for call: CallID) -> Status? {
-        guard let index = watches.firstIndex(where: { $0.call == call }) else { return nil }
-        let next = watches[index].isKnown ? status : .serviceUnknown
-        if watches[index].lastSent == next { return nil }
-        watches[index].lastSent = next
+        guard let watch = watches[call] else { return nil }
+        let next = watch.isKnown ? status : .serviceUnknown
+        if watch.lastSent == next { return nil }
+        watches[call]?.lastSent = next
         return next
     }
 
