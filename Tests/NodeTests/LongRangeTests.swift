@@ -129,12 +129,12 @@ import Testing
         #expect(member.unsent?.map { $0.response.body.lentByteCount > 0 } == [true, false, true])
     }
 
-    @Test func keysThatAreCollectedForSortingUseTheBudget() throws {
+    @Test(arguments: [false, true]) func keysThatAreCollectedForSortingUseTheBudget(byValue: Bool) throws {
         let member = try member()
-        _ = list(member) { ($0.sortTarget, $0.sortOrder, $0.limit) = (.mod, .descend, 1) }
+        _ = list(member) { ($0.sortTarget, $0.sortOrder, $0.limit) = (byValue ? .value : .mod, .descend, 1) }
         let before = member.node.longRanges.usedByteCount
         member.runReader()
-        #expect(member.node.longRanges.usedByteCount == before + 16 * 56)
+        #expect(member.node.longRanges.usedByteCount == before + 16 * (byValue ? 56 + 18 : 56), "a record has 18 bytes")
     }
 
     @Test func cancelledRangesAreNotContinued() throws {

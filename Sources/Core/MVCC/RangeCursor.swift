@@ -169,7 +169,7 @@ package struct RangeCursor: ~Copyable, Sendable {
     package var bodyByteCount: Int { body.count }
 
     /// Memory in bytes of the response so far, and of the keys that are collected for sorting.
-    package var memoryByteCount: Int { body.memoryByteCount + candidates.count * MemoryLayout<RangeCandidate>.stride }
+    package var memoryByteCount: Int { body.memoryByteCount + candidates.memoryByteCount }
 
     /// Removes and returns the response part added since the last call. It consists of encoded records and, once the
     /// range is complete, the fields after them. Used to send the response in chunks.

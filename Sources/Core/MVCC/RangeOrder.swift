@@ -140,6 +140,10 @@ struct SortedRuns: Sendable {
     /// Invariant: no run is empty. During merging, this is a binary heap ordered by the runs' heads.
     private var runs: [Run] = []
     private(set) var count = 0
+    private var recordByteCount = 0
+
+    /// Memory in bytes of the remaining candidates and their records.
+    var memoryByteCount: Int { count * MemoryLayout<RangeCandidate>.stride + recordByteCount }
 
     /// Adds a batch.
     ///
@@ -147,6 +151,7 @@ struct SortedRuns: Sendable {
     mutating func add(_ batch: [RangeCandidate], order: RangeOrder) {
         guard !batch.isEmpty else { return }
         count += batch.count
+        for candidate in batch { recordByteCount += candidate.record.count }
         runs.append(Run(candidates: batch.sorted { order.precedes($0, $1) }))
     }
 
@@ -161,6 +166,7 @@ struct SortedRuns: Sendable {
         let next = runs[0].next
         let candidate = runs[0].candidates[next]
         count -= 1
+        recordByteCount -= candidate.record.count
         // Releases the record here, because the response holds a copy of it.
         runs[0].candidates[next].record = []
         runs[0].next += 1
