@@ -23,7 +23,7 @@ import Testing
                 case .ascending: number
                 case .descending: count - number
                 case .inwards: number.isMultiple(of: 2) ? number : 2 * count - number
-                case .random: UInt64(entropy.below(Int(count)))
+                case .random: UInt64.random(in: 0..<count, using: &entropy)
                 case .xorshift: state >> 1
                 }
             }
@@ -37,19 +37,21 @@ import Testing
         var watchers = order.starts(count: 2000).enumerated().map { id, start in
             var request = WatchCreateRequest()
             request.key = Bytes(bigEndian: start)
-            request.rangeEnd = entropy.below(100) == 0 ? [0] : Bytes(bigEndian: start + 1 + UInt64(entropy.below(50)))
+            request.rangeEnd =
+                Int.random(in: 0..<100, using: &entropy) == 0
+                ? [0] : Bytes(bigEndian: start + 1 + UInt64.random(in: 0..<50, using: &entropy))
             return Watcher(WatchRequestDetails(request), id: Int64(id), stream: stream, nextRevision: 1)
         }
         for watcher in watchers { tree.insert(watcher) }
         while !watchers.isEmpty {
             // An AVL tree of height 16 has at least 2,583 nodes.
             #expect(tree.height <= min(15, watchers.count))
-            let key = watchers[entropy.below(watchers.count)].lower
+            let key = watchers[Int.random(in: 0..<watchers.count, using: &entropy)].lower
             var found: [Watcher] = []
             tree.collect(key, into: &found)
             let expected = watchers.filter { !key.precedes($0.lower) && $0.upper.map(key.precedes) != false }
             #expect(found.map(\.id).sorted() == expected.map(\.id))
-            for _ in 0..<10 { tree.remove(watchers.remove(at: entropy.below(watchers.count))) }
+            for _ in 0..<10 { tree.remove(watchers.remove(at: Int.random(in: 0..<watchers.count, using: &entropy))) }
         }
         #expect(tree.height == 0)
     }
