@@ -23,17 +23,17 @@ import Testing
         #expect(tokens.allSatisfy { (try? follower.reply(to: $0)?.get()) != nil })
     }
 
-    @Test func slowAttemptsLeadToMoreUpToALimit() throws {
+    @Test func slowAttemptsSlowlyLeadToMore() throws {
         let cluster = try TestCluster.ready()
         defer { cluster.close() }
         let follower = try cluster.followers()[0]
-        let tokens = renew(count: 3000, at: follower)
+        let tokens = renew(count: 300, at: follower)
         var counts = [exchange(&follower.requests, with: []).count]
-        for _ in 0..<8 {
+        for _ in 0..<4 {
             follower.advance(milliseconds: 100)
             counts.append(exchange(&follower.requests, with: []).count)
         }
-        #expect(counts == repeatElement(256, count: 8) + [0])
+        #expect(counts == [256, 16, 16, 12, 0])
         cluster.advance(milliseconds: 7100)
         #expect(tokens.allSatisfy { follower.reply(to: $0) == .failure(.timeout) })
     }
@@ -44,14 +44,13 @@ import Testing
         let (leader, follower, successor) = (
             try cluster.theLeader(), try cluster.followers()[0], try cluster.followers()[1]
         )
-        _ = renew(count: 2048, at: follower)
-        for _ in 0..<8 { follower.advance(milliseconds: 100) }
-        try #require(exchange(&follower.requests, with: []).count == 2048)
+        _ = renew(count: 256, at: follower)
+        follower.requests = []
         let next = renew(count: 1, at: follower)[0]
         #expect(follower.requests.isEmpty)
         leader.node.leadership.move(to: successor.node.memberID, leader.token())
         leader.pump()
-        cluster.advance(milliseconds: 300)
+        cluster.settle()
         #expect(try follower.reply(to: next)?.get() != nil)
     }
 

@@ -13,8 +13,7 @@ internal import Raft
 /// ready ──> sent ──> completed
 ///   └── retries <──┘
 /// ```
-/// Each attempt needs a connection to the leader. A burst therefore shares `maxSlotCount` connections, and only attempts that
-/// are slow lead to more, up to `maxAttemptCount`.
+/// Each attempt needs a connection to the leader, so their number is limited (`Window`).
 final class LeaderRequests: Component {
     /// The end of a forwarded request.
     enum Outcome {
@@ -33,12 +32,32 @@ final class LeaderRequests: Component {
     /// A time in nanoseconds of the monotonic clock, and the number of the request that waits for it.
     private typealias Timer = (time: UInt64, number: UInt64)
 
-    private static let maxSlotCount = 256
-    /// Time in nanoseconds after which an attempt loses its slot. Otherwise, a distant leader or an unreachable URL would limit
-    /// the rate of renewals.
-    private static let slotNanoseconds: UInt64 = 100_000_000
-    /// Maximum number of attempts in progress at one member. Those at a silent former leader must not delay the others.
-    private static let maxAttemptCount = 2048
+    /// The attempts in progress at one member. Those at a silent former leader therefore delay no others.
+    ///
+    /// The limit grows while requests wait, because a distant leader or an unreachable URL needs more attempts for the same
+    /// rate. It grows slowly, because the TLS handshakes of many new connections would delay Raft's messages.
+    private struct Window {
+        private static let maxLimit = 2048
+        private static let growthCount = 16
+        private static let growthNanoseconds: UInt64 = 100_000_000
+
+        var attemptCount = 0
+        private var limit = 256
+        private var nextGrowth: UInt64
+
+        init(now: UInt64) { nextGrowth = now + Self.growthNanoseconds }
+
+        var hasRoom: Bool { attemptCount < limit }
+        /// Earliest time of a further attempt unless one ends, in nanoseconds of the monotonic clock.
+        var nextRoom: UInt64 { hasRoom ? 0 : limit < Self.maxLimit ? nextGrowth : .max }
+
+        mutating func growIfFull(now: UInt64) {
+            guard !hasRoom, now >= nextRoom else { return }
+            limit += Self.growthCount
+            nextGrowth = now + Self.growthNanoseconds
+        }
+    }
+
     /// Time between a failed attempt and the next one, in nanoseconds.
     private static let retryNanoseconds: UInt64 = 50_000_000
 
@@ -48,14 +67,12 @@ final class LeaderRequests: Component {
     private var requests: [UInt64: Request] = [:]
     private var numbers: [RequestToken: UInt64] = [:]
     private var lastNumber: UInt64 = 0
-    /// Requests that wait for a leader or for a slot.
+    /// Requests that wait for a leader or for room in its window.
     private var ready: Deque<UInt64> = []
     /// The clients' deadlines and the times of the next attempts, each in order.
     private var deadlines: Deque<Timer> = []
     private var retries: Deque<Timer> = []
-    /// The times at which the attempts lose their slots, by the numbers of their requests.
-    private var slots: [UInt64: UInt64] = [:]
-    private var attemptCounts: [MemberID: Int] = [:]
+    private var windows: [MemberID: Window] = [:]
 
     init(_ state: NodeState, peerRequests: PeerRequests) {
         self.state = state
@@ -93,18 +110,17 @@ final class LeaderRequests: Component {
         return request
     }
 
-    /// The leader, if it is another member that can receive a further attempt. This member may not have applied its addition yet.
-    private var availableLeader: ClusterMember? {
-        guard !state.isLeader, let leader = state.applier.cluster.member(state.raft.leader), !leader.peerURLs.isEmpty,
-            attemptCounts[leader.id, default: 0] < Self.maxAttemptCount
-        else { return nil }
-        return leader
+    /// The leader, if it is another member and this member has applied its addition.
+    private var remoteLeader: ClusterMember? {
+        guard !state.isLeader, let leader = state.applier.cluster.member(state.raft.leader) else { return nil }
+        return leader.peerURLs.isEmpty ? nil : leader
     }
 
     var nextDeadline: UInt64 {
         let timer = min(deadlines.first?.time ?? .max, retries.first?.time ?? .max)
-        guard !ready.isEmpty, state.isLeader || availableLeader != nil else { return timer }
-        return state.isLeader || slots.count < Self.maxSlotCount ? 0 : slots.values.reduce(timer, min)
+        if ready.isEmpty { return timer }
+        guard let leader = remoteLeader else { return state.isLeader ? 0 : timer }
+        return min(timer, windows[leader.id]?.nextRoom ?? 0)
     }
 
     /// Rejects the requests that have timed out.
@@ -125,28 +141,27 @@ final class LeaderRequests: Component {
         if state.isLeader {
             reached(.nodeBecameLeaderDuringRequest)
             for number in exchange(&ready, with: []) { _ = take(number)?.complete(.isLeader) }
-            return
-        }
-        if slots.count == Self.maxSlotCount { slots = slots.filter { $0.value > state.now } }
-        while slots.count < Self.maxSlotCount, let leader = availableLeader, let number = ready.popFirst() {
-            send(number, to: leader)
+        } else if let leader = remoteLeader {
+            var window = windows[leader.id] ?? Window(now: state.now)
+            window.growIfFull(now: state.now)
+            while window.hasRoom, let number = ready.popFirst() {
+                guard let kind = requests[number]?.kind else { continue }
+                window.attemptCount += 1
+                peerRequests.send(kind, to: leader) { [unowned self] in attemptEnded(number, at: leader.id, $0) }
+            }
+            windows[leader.id] = window
         }
     }
 
-    private func send(_ number: UInt64, to leader: ClusterMember) {
-        guard let kind = requests[number]?.kind else { return }
-        slots[number] = state.now + Self.slotNanoseconds
-        attemptCounts[leader.id, default: 0] += 1
-        peerRequests.send(kind, to: leader) { [unowned self, id = leader.id] result in
-            slots[number] = nil
-            attemptCounts[id, default: 0] -= 1
-            guard let request = requests[number] else { return }
-            if request.complete(.response(result)) {
-                take(number)
-            } else {
-                reached(.nodeLeaderRequestRetried)
-                retries.append((state.now + Self.retryNanoseconds, number))
-            }
+    private func attemptEnded(_ number: UInt64, at member: MemberID, _ result: Result<PeerResponse, PeerRequestError>) {
+        windows[member]?.attemptCount -= 1
+        if windows[member]?.attemptCount == 0, ready.isEmpty { windows[member] = nil }
+        guard let request = requests[number] else { return }
+        if request.complete(.response(result)) {
+            take(number)
+        } else {
+            reached(.nodeLeaderRequestRetried)
+            retries.append((state.now + Self.retryNanoseconds, number))
         }
     }
 }
