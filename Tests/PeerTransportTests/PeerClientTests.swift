@@ -15,7 +15,7 @@ import Testing
     private let client: TestPeer
 
     init() throws {
-        client = try TestPeer(0xA1)
+        client = try TestPeer(0xA1) { $0.maxIdleConnectionCount = 4 }
     }
 
     private var url: Bytes { Bytes(text: "http://127.0.0.1:\(listener.port)") }

@@ -44,12 +44,15 @@ package final class HTTPClient {
     /// Idle connections, the most recently used last.
     private var idle: [HTTPEndpoint: [HTTPClientConnection]] = [:]
     private var isStopped = false
+    private let maxIdleCount: Int
 
-    /// Maximum number of idle connections per endpoint: the number of requests that a member usually forwards at a time.
-    private static let maxIdleCount = 256
-
-    /// - Parameter tls: Encrypts connections to `https` and `unixs` endpoints; nil to reject these.
-    package init(eventLoop: any EventLoop, connectTimeoutMilliseconds: Int64, tls: TLSHandlers? = nil) {
+    /// - Parameters:
+    ///   - tls: Encrypts connections to `https` and `unixs` endpoints; nil to reject these.
+    ///   - maxIdleCount: Maximum number of idle connections per endpoint.
+    package init(
+        eventLoop: any EventLoop, connectTimeoutMilliseconds: Int64, tls: TLSHandlers? = nil, maxIdleCount: Int = 4
+    ) {
+        self.maxIdleCount = maxIdleCount
         self.eventLoop = eventLoop
         self.tls = tls
         connectTimeout = .milliseconds(connectTimeoutMilliseconds)
@@ -87,7 +90,7 @@ package final class HTTPClient {
 
     /// Keeps a connection open for later requests. Returns false if the endpoint already has enough idle connections.
     func keep(_ connection: HTTPClientConnection, to endpoint: HTTPEndpoint) -> Bool {
-        guard !isStopped, idle[endpoint, default: []].count < Self.maxIdleCount else { return false }
+        guard !isStopped, idle[endpoint, default: []].count < maxIdleCount else { return false }
         idle[endpoint, default: []].append(connection)
         return true
     }

@@ -46,7 +46,8 @@ final class PeerHub {
         self.unprocessed = unprocessed
         self.sink = sink
         client = HTTPClient(
-            eventLoop: loop, connectTimeoutMilliseconds: settings.dialTimeoutMilliseconds, tls: settings.clientTLS)
+            eventLoop: loop, connectTimeoutMilliseconds: settings.dialTimeoutMilliseconds, tls: settings.clientTLS,
+            maxIdleCount: settings.maxIdleConnectionCount)
         diskWorker = Worker(name: "peer-disk") { { job, _ in job() } }
     }
 

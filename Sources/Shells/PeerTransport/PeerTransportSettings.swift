@@ -41,6 +41,8 @@ package struct PeerTransportSettings: Sendable {
     /// Maximum number of pipeline messages in flight to a peer; `maxPipelineQueueCount` limits the queued ones.
     package var maxPipelineCount = 4
     package var maxPipelineQueueCount = 64
+    /// Maximum number of idle connections to a peer: the number of requests that a member usually forwards at a time.
+    package var maxIdleConnectionCount = 256
     /// Maximum size of received messages that the core has not processed, in bytes. Above it, reading pauses.
     package var maxUnprocessedByteCount = 64 << 20
 
