@@ -114,7 +114,7 @@ import Testing
         }
     }
 
-    /// The next turn waits for the admitted requests. Each one that arrives without being counted lets another one wait in the core.
+    /// The next turn waits for the admitted requests. An uncounted request would let an admitted request wait in the core.
     @Test(arguments: [
         [], [0, 0], HTTP2.frame(type: 9, flags: 0, stream: 1, []),
     ])

@@ -75,7 +75,7 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case nodeReadIndexRetried
     /// Pending reads failed because the leader changed.
     case nodeReadsFailedAtLeaderChange
-    /// A read-only transaction had to wait for another one after its first job.
+    /// A read-only transaction waited for a large transaction after its first job.
     case nodeLongTxnWaited
     /// A former leader stopped revoking leases.
     case nodeLeaseClockStopped

@@ -219,7 +219,7 @@ struct RemainingBudget {
     func isSpent(bodyByteCount: Int) -> Bool {
         keyCount <= 0 || recordCount <= 0 || bodyByteCount >= greatestBodyByteCount
     }
-    /// Accounts for bytes outside of the current range's response: those of a compare or of an earlier range.
+    /// Accounts for the bytes of a compare or of an earlier range, which the current response does not contain.
     mutating func spend(byteCount: Int) { greatestBodyByteCount -= byteCount }
     mutating func countKey() { keyCount -= 1 }
     mutating func addRecord() { recordCount -= 1 }

@@ -43,7 +43,7 @@ package struct TxnCursor: ~Copyable, Sendable {
         phase = ranges.isEmpty ? .done : .reading(ranges)
     }
 
-    /// Counts a complete compare or range. Even one without keys uses some of the budget.
+    /// Counts a complete compare or range. Even an empty range uses some of the budget.
     fileprivate mutating func completeLookup(_ budget: inout RemainingBudget) {
         completedCount += 1
         lookupCount += 1

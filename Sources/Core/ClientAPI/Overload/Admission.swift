@@ -40,7 +40,7 @@ package final class Admission {
     private static let maxWaitNanoseconds: UInt64 = 30_000_000_000
     private static let reportNanoseconds: UInt64 = 1_000_000_000
 
-    /// By `Kind`.
+    /// The lanes, by the raw value of their `Kind`.
     private var lanes: [Lane]
     /// The requests in progress, by `CallID.arrayIndex`.
     private var running: [(call: CallID, lane: Int, cost: Int)?] = []

@@ -32,7 +32,7 @@ final class LeaderRequests: Component {
     /// A time in nanoseconds of the monotonic clock, and the number of the request that waits for it.
     private typealias Timer = (time: UInt64, number: UInt64)
 
-    /// The attempts in progress at one member. Those at a silent former leader therefore delay no others.
+    /// The attempts in progress at one member. Attempts at a silent former leader therefore do not delay new requests.
     ///
     /// The limit grows while requests wait, because a distant leader or an unreachable URL needs more attempts for the same
     /// rate. It grows slowly, because the TLS handshakes of many new connections would delay Raft's messages.
@@ -48,7 +48,7 @@ final class LeaderRequests: Component {
         init(now: UInt64) { nextGrowth = now + Self.growthNanoseconds }
 
         var hasRoom: Bool { attemptCount < limit }
-        /// Earliest time of a further attempt unless one ends, in nanoseconds of the monotonic clock.
+        /// Earliest time of a further attempt if no attempt ends, in nanoseconds of the monotonic clock.
         var nextRoom: UInt64 { hasRoom ? 0 : limit < Self.maxLimit ? nextGrowth : .max }
 
         mutating func growIfFull(now: UInt64) {
@@ -63,7 +63,7 @@ final class LeaderRequests: Component {
 
     private let state: NodeState
     private let peerRequests: PeerRequests
-    /// The requests whose clients wait, by their numbers. The queues below can also contain the numbers of others.
+    /// The requests whose clients wait, by their numbers. The queues below can also contain the numbers of ended requests.
     private var requests: [UInt64: Request] = [:]
     private var numbers: [RequestToken: UInt64] = [:]
     private var lastNumber: UInt64 = 0

@@ -4,13 +4,13 @@ internal import EtcdMessages
 internal import MVCC
 internal import Primitives
 
-/// Executes read-only transactions. One that needs more than a slice continues in jobs, so that it does not block the loop.
+/// Executes read-only transactions. A transaction continues in jobs after its first slice, so that it does not block the loop.
 ///
 /// ```
 /// first slice ──> waiting ──> first job ──> waiting ──> further jobs
 /// ```
-/// Most transactions end with their first job, so they do not wait for large ones. Only one is beyond its first job, because its
-/// memory has no limit. A transaction waits without a view or a partial response, and starts again in the state of its turn.
+/// Most transactions end with their first job, and do not wait for large transactions. Only one transaction is beyond its first
+/// job, because its memory has no limit. A transaction waits without a view or a partial response, and then starts again.
 final class ReadOnlyTxns: Component {
     /// Transactions whose jobs run one after another.
     private struct Lane {
@@ -71,7 +71,7 @@ final class ReadOnlyTxns: Component {
 
     var nextDeadline: UInt64 { new.canStart || large.canStart ? 0 : .max }
 
-    /// Starts at most one transaction of each lane. If they end with their first slice, all of them together would block the loop.
+    /// Starts at most one transaction of each lane. The first slices of all waiting transactions would block the loop.
     func step() {
         if new.canStart { startNext(.new) }
         if large.canStart { startNext(.large) }
