@@ -192,7 +192,7 @@ let package = Package(
         core(
             "PeerAPI",
             [
-                "Apply", "EtcdMessages", "HTTPMessages", "Membership", "MonitoringAPI", "Node", "PeerProtocol",
+                "Apply", "Auth", "EtcdMessages", "HTTPMessages", "Membership", "MonitoringAPI", "Node", "PeerProtocol",
                 "Primitives",
             ]),
         core(

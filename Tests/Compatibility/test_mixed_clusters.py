@@ -10,6 +10,7 @@ import pytest
 
 from support.checks import check
 from support.cluster import Cluster, Settings, each, kinds
+from support.http_client import HTTPClient
 from support.load import Load
 from support.servers import OLDEST, RELEASES, is_since, wait_until
 
@@ -113,7 +114,7 @@ def test_authentication(leading: str, release: str) -> None:
             other.call("Auth/UserAdd", name=b"alice", password=b"pw")
             ours.call("Auth/UserGrantRole", user=b"root", role=b"root")
             other.call("Auth/AuthEnable")
-            codes = []
+            codes, promotions = [], []
             for issuer in (ours, other):
                 for user, expected in ((b"root", 0), (b"alice", 7)):
                     token = issuer.call("Auth/Authenticate", name=user, password=b"pw")["token"].decode()
@@ -122,9 +123,20 @@ def test_authentication(leading: str, release: str) -> None:
                         for path, request in (("Range", b"\x0a\x06secret"), ("Put", b"\x0a\x06secret")):
                             code = client.unary(f"/etcdserverpb.KV/{path}", request, metadata=(("token", token),))[0]
                             codes.append(code == expected)
+                    if release != OLDEST:  # which ignores the token
+                        promotions.append([promotion_status(member, {"Authorization": token}) for member in members[:2]])
             anonymous = [client.unary("/etcdserverpb.KV/Range", b"\x0a\x06secret")[0] for client in (ours, other)]
         check(f"{leading} leads: every member accepts the tokens and enforces the permissions of all members", all(codes) and anonymous == [3, 3],
               f"{codes} {anonymous}")
+        check(f"{leading} leads: the peer port rejects a promotion without a token", [promotion_status(member, {}) for member in members[:2]] == [500, 500])
+        if release != OLDEST:
+            check(f"{leading} leads: it accepts only the tokens of root", promotions == [[404, 404], [500, 500]] * 2, promotions)
+
+
+def promotion_status(member, fields: dict) -> int:
+    """Returns the HTTP status of the promotion of an unknown member at the peer port."""
+    with HTTPClient(member.location.peer) as client:
+        return client.request("POST", "/members/promote/17", headers=fields)[0]
 
 
 def downgrade(cluster: Cluster) -> None:

@@ -5,9 +5,10 @@ import tempfile
 
 import pytest
 
-from support.certificates import Authority, replace
+from support.certificates import Authority, context, replace
 from support.checks import check
 from support.cluster import Cluster, Loopback, Settings, each
+from support.http_client import HTTPClient
 from support.servers import ETCD, SERVER, Server, log_records, run, wait_until
 
 KINDS = {"M": "martlet", "E": "etcd"}
@@ -80,6 +81,18 @@ def test_clients_of_the_peer_port(name, files):  # pylint: disable=redefined-out
                   (code == 0 and "etcdserver" in out) == is_accepted, f"{code} {error}")
         code, out, _ = run("curl", "-sS", url.replace("https:", "http:") + "/version")
         check(f"{name}: connections without TLS are rejected", "etcdserver" not in out, f"{code} {out}")
+
+
+def test_promotion_without_a_token(files):  # pylint: disable=redefined-outer-name
+    """A follower has no token to forward if its client has used a certificate."""
+    with Cluster(["martlet"], Settings(scheme="https", flags=files.flags(files.members[0]))) as cluster:
+        with cluster.members[0].client() as client:
+            client.call("Auth/UserAdd", name=b"root", password=b"pw")
+            client.call("Auth/UserGrantRole", user=b"root", role=b"root")
+            client.call("Auth/AuthEnable")
+        with HTTPClient(cluster.members[0].location.peer, tls=context(files.authority.certificate, *files.members[1])) as peer:
+            status, _, text = peer.request("POST", "/members/promote/17")
+        check("the request of a verified peer is executed", status == 404 and "ID not found" in text, f"{status} {text}")
 
 
 def test_rejected_servers(files):  # pylint: disable=redefined-outer-name

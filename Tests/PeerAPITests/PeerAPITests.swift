@@ -22,7 +22,10 @@ import Testing
         func memberList(isLinearizable: Bool, _ token: RequestToken) {
             requests.append(("read \(isLinearizable)", token))
         }
-        func promoteMember(_ id: MemberID, _ token: RequestToken) { requests.append(("promote \(id)", token)) }
+        func permitsMemberChanges(userToken: Bytes?) -> Bool { true }
+        func promoteMember(_ id: MemberID, userToken: Bytes?, _ token: RequestToken) {
+            requests.append(("promote \(id)", token))
+        }
         func hashKV(revision: Int64, _ token: RequestToken) { requests.append(("hash \(revision)", token)) }
         func keepLeaseAliveForPeer(_ id: LeaseID, _ token: RequestToken) {
             requests.append(("renew \(id.rawValue)", token))

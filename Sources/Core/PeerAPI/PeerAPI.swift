@@ -64,7 +64,13 @@ package final class PeerAPI {
             call.respond(.error(404, "member \(name) not found in cluster", fields: [cluster]))
             return
         }
-        member.promoteMember(MemberID(id), token(for: .promotion, call))
+        let field = call.request.value(of: "Authorization")
+        let userToken = field.isEmpty ? nil : Bytes(text: field)
+        // A follower has checked its client already, and has no token if the client used a certificate.
+        guard call.hasVerifiedClient || member.permitsMemberChanges(userToken: userToken) else {
+            return call.respond(promotion(.failure(.permissionDenied)))
+        }
+        member.promoteMember(MemberID(id), userToken: userToken, token(for: .promotion, call))
     }
 
     private func reject(_ call: HTTPCall) { call.respond(.error(400, "error unmarshalling request")) }

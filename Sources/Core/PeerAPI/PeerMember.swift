@@ -1,4 +1,5 @@
 internal import Apply
+internal import Auth
 package import EtcdMessages
 package import HTTPMessages
 package import Membership
@@ -15,7 +16,9 @@ package protocol PeerMember: AnyObject {
     var clusterMembers: [ClusterMember] { get }
     var versions: VersionReport { get }
     func memberList(isLinearizable: Bool, _ token: RequestToken)
-    func promoteMember(_ id: MemberID, _ token: RequestToken)
+    /// Returns whether the user of a token may change the members. Everybody may while authentication is disabled.
+    func permitsMemberChanges(userToken: Bytes?) -> Bool
+    func promoteMember(_ id: MemberID, userToken: Bytes?, _ token: RequestToken)
     func hashKV(revision: Int64, _ token: RequestToken)
     func keepLeaseAliveForPeer(_ id: LeaseID, _ token: RequestToken)
     func leaseTimeToLiveForPeer(_ request: LeaseTimeToLiveRequest, _ token: RequestToken)
@@ -30,7 +33,13 @@ extension Node: PeerMember {
         reads.memberList(isLinearizable: isLinearizable, token)
     }
 
-    package func promoteMember(_ id: MemberID, _ token: RequestToken) { members.promote(id, token) }
+    package func permitsMemberChanges(userToken: Bytes?) -> Bool {
+        (try? check(.memberChange, sender(token: userToken))) != nil
+    }
+
+    package func promoteMember(_ id: MemberID, userToken: Bytes?, _ token: RequestToken) {
+        members.promote(id, userToken: userToken, token)
+    }
 
     package func hashKV(revision: Int64, _ token: RequestToken) { reads.hashKV(revision: revision, token) }
 

@@ -30,7 +30,7 @@ extension PeerRequest.Kind {
             outer.leaseTimeToLiveRequest = inner
             return HTTPRequest(method: "POST", path: "/leases/internal", fields: [.protobuf], body: outer.encoded())
         case .promote(let id, let userToken):
-            // If the cluster has users, etcd's leader requires the token (etcd pull request 20792).
+            // If the cluster has users, the leader requires the token (etcd pull request 20792).
             let fields = userToken.map { [HTTPField("Authorization", $0.text)] } ?? []
             return HTTPRequest(method: "POST", path: "/members/promote/\(id.rawValue)", fields: fields)
         }

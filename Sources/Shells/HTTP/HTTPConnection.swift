@@ -296,7 +296,10 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
             let content = takeContent()
             let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
             let eventLoop = context.eventLoop
-            handle(HTTPCall(content) { make in eventLoop.execute { bound.value.finish(make()) } })
+            let call = HTTPCall(content, hasVerifiedClient: context.hasVerifiedClient) { make in
+                eventLoop.execute { bound.value.finish(make()) }
+            }
+            handle(call)
         case .exchange(_, let open):
             let content = takeContent()
             let bound = NIOLoopBound(self, eventLoop: context.eventLoop)

@@ -17,7 +17,7 @@ package final class MemberChanges: Component {
         var change: MemberChange
         /// Time at which the client stops waiting, in nanoseconds of the monotonic clock.
         var deadline: UInt64
-        /// The client's token, which etcd's leader requires for a promotion.
+        /// The client's token, which the leader requires for a promotion.
         var userToken: Bytes?
         /// Whether this member has applied the entries that were committed when the change arrived.
         var hasCaughtUp = false
@@ -74,7 +74,7 @@ package final class MemberChanges: Component {
 
     /// Promotes a learner to a voter.
     ///
-    /// - Parameter userToken: The token of the client's user, which etcd's leader requires from followers.
+    /// - Parameter userToken: The token of the client's user, which the leader requires from followers.
     package func promote(_ id: MemberID, userToken: Bytes? = nil, _ token: RequestToken) {
         change(.promote(id), userToken: userToken, token)
     }
