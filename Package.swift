@@ -151,6 +151,7 @@ let package = Package(
                 "Apply", "Auth", "Backups", "BoltStore", "Checksums", "Environment", "EtcdMessages", "Leases", "MVCC",
                 "Membership", "Metrics", "Primitives", "Raft", "Snapshots", "Store", "Watch", "WriteAheadLog",
                 .product(name: "DequeModule", package: "swift-collections"),
+                .product(name: "HeapModule", package: "swift-collections"),
             ]),
         core(
             "OfflineTools",

@@ -49,7 +49,7 @@ import Testing
         let follower = try cluster.followers()[0]
         // The first read requests a read index, and the others wait for the next one.
         let reads = (0..<3).map { _ in follower.range("a") }
-        for read in reads.prefix(2) { follower.node.reads.cancel(read) }
+        for read in reads.prefix(2) { follower.node.cancel(read) }
         follower.pump()
         cluster.settle()
         #expect(reads.map(follower.hasResponse) == [false, false, true])

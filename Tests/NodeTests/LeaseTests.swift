@@ -249,6 +249,17 @@ import Testing
         #expect(member.node.mvcc.currentRevision == revision + 1)
     }
 
+    @Test func aCancelledRenewalOfAnExpiredLeaseIsDropped() throws {
+        let member = try TestMember.ready()
+        defer { member.close() }
+        try grant(member, 7, ttl: 5)
+        member.advance(milliseconds: 5 * Self.second)
+        let (cancelled, waiting) = (keepAlive(member, 7), keepAlive(member, 7))
+        member.node.cancel(cancelled)
+        member.settle()
+        #expect(try ttl(of: waiting, member) == 0 && !member.hasResponse(cancelled))
+    }
+
     @Test func timeToLiveIsReported() throws {
         let member = try TestMember.ready()
         defer { member.close() }

@@ -140,7 +140,7 @@ import Testing
     @Test func cancelledRangesAreNotContinued() throws {
         let member = try member { $0.responseByteCount = 100 }
         let viewCount = member.node.store.openViewCount
-        for token in [list(member), list(member)] { member.node.longRanges.cancel(token) }
+        for token in [list(member), list(member)] { member.node.cancel(token) }
         member.runReader()
         #expect(member.readJobs.isEmpty && member.node.store.openViewCount == viewCount)
         #expect(member.node.longRanges.usedByteCount == 0)

@@ -89,7 +89,7 @@ import Testing
         let waiting = (0..<10).map { _ in start(member, revision: 5, compares: false) }
         let delayed = exchange(&member.readJobs, with: [])
         _ = member.compact(member.node.mvcc.currentRevision)
-        member.node.reads.cancel(running)
+        member.node.cancel(running)
         member.commit()
         for job in delayed { member.node.complete(job.run()) }
         #expect(member.node.nanosecondsToNextWork(max: 1) == 0)
@@ -115,7 +115,7 @@ import Testing
         let member = try member()
         let viewCount = member.node.store.openViewCount
         let cancelled = [start(member), start(member)]
-        for token in cancelled { member.node.reads.cancel(token) }
+        for token in cancelled { member.node.cancel(token) }
         member.runReader()
         #expect(member.readJobs.isEmpty && member.node.store.openViewCount == viewCount)
         #expect(!cancelled.contains { member.hasResponse($0) })

@@ -173,7 +173,7 @@ extension Applier {
     /// Revokes a lease: deletes its keys in key order at one revision, then the lease.
     private func revoke(_ id: LeaseID, _ outcome: inout ApplyOutcome) throws(MVCCError) -> EncodedResponse {
         guard let lease = leases.lease(id) else { throw .etcd(.leaseNotFound) }
-        if !lease.hasNoKeys {
+        if lease.keyCount > 0 {
             reached(.applyLeaseWithKeysRevoked)
             _ = try mvcc.deleteKeys(lease.sortedKeys, leases: leases)
         }

@@ -82,8 +82,8 @@ package struct Lease: Equatable, Sendable {
     /// `RemainingTTL`).
     package var remainingTTLSeconds: Int64 { checkpointedTTLSeconds > 0 ? checkpointedTTLSeconds : grantedTTLSeconds }
 
-    /// True if no key is attached.
-    package var hasNoKeys: Bool { keys.isEmpty }
+    /// Number of attached keys.
+    package var keyCount: Int { keys.count }
 
     /// The attached keys, sorted.
     package var sortedKeys: [Bytes] { keys.sorted }
@@ -101,8 +101,6 @@ enum AttachedKeys: Equatable, Sendable {
     case none
     case one(Bytes)
     case several(Set<Bytes>)
-
-    var isEmpty: Bool { count == 0 }
 
     var count: Int {
         switch self {

@@ -13,6 +13,9 @@ protocol Component: AnyObject {
     /// Does the work that events, the passage of time or earlier components have made possible.
     func step()
 
+    /// Drops a request that has ended, without a response. Ignores an unknown token.
+    func cancel(_ token: RequestToken)
+
     /// Handles a new leader, or a new term of the same leader. Called before `step`.
     func leaderChanged()
 
@@ -24,6 +27,7 @@ extension Component {
     var nextDeadline: UInt64 { .max }
     func tick() {}
     func step() {}
+    func cancel(_ token: RequestToken) {}
     func leaderChanged() {}
     func storeReplaced() {}
 }

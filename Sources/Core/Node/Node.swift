@@ -46,6 +46,7 @@ package final class Node {
     package let clientSnapshots: ClientSnapshots
     private let clock: RaftClock
     private let readOnlyTxns: ReadOnlyTxns
+    private let leaseLists: LeaseLists
     private let compactions: Compactions
     private let corruptionChecks: CorruptionChecks
     private let snapshotRecords: SnapshotRecords
@@ -87,7 +88,9 @@ package final class Node {
         rangeStreams = RangeStreams(state, reads: reads)
         statistics = Statistics(state)
         watches = Watches(state)
-        leases = LeaseKeeper(state, proposals: proposals, reads: reads, leaderRequests: leaderRequests)
+        leaseLists = LeaseLists(state)
+        leases = LeaseKeeper(
+            state, proposals: proposals, reads: reads, leaderRequests: leaderRequests, lists: leaseLists)
         users = Users(
             state, proposals: proposals, reads: reads, leadership: leadership,
             tokenForms: TokenForms(state, peers: peers, peerRequests: peerRequests))
@@ -114,7 +117,7 @@ package final class Node {
             compactions, reads, longRanges, readOnlyTxns, rangeStreams, clientSnapshots, peerSnapshots, backups,
             backend, defragmentation,
             snapshotRecords, snapshotInstaller, versions, publication, members, watches, users, indexCheckpoints,
-            statistics,
+            statistics, leaseLists,
         ]
         components = all.compactMap(\.self)
     }
@@ -136,12 +139,10 @@ package final class Node {
     package var now: UInt64 { state.now }
     package var isStopped: Bool { state.isStopped }
 
-    /// Drops a request that has ended from all queues of reads and forwarded requests, without a response. No limit counts it
-    /// any longer. A proposal is still applied.
+    /// Drops a request that has ended from all queues, without a response. No limit counts it any longer, so such requests
+    /// could otherwise fill the memory. A proposal is still applied.
     package func cancel(_ token: RequestToken) {
-        reads.cancel(token)
-        longRanges.cancel(token)
-        leaderRequests.cancel(token)
+        for component in components { component.cancel(token) }
     }
 
     /// Identifies the sender of a request by its token.
@@ -200,6 +201,7 @@ package final class Node {
         case .historyRead(let job, let result): watches.read(job, result)
         case .compactionRead(let scan, let result): compactions.read(scan, result)
         case .prefixesRead(let token, let response): statistics.computed(token, response)
+        case .leaseListSorted(let token, let response): leaseLists.sorted(token, response)
         case .hashed(let job, let result, _):
             reads.hashed(job)
             if job.token == CorruptionChecks.token {

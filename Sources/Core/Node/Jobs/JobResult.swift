@@ -24,6 +24,7 @@ package enum JobResult: Sendable {
     /// Records were searched for a compaction.
     indirect case compactionRead(CompactionScan, Result<CompactionBatch, MVCCError>)
     indirect case prefixesRead(RequestToken, EncodedResponse)
+    indirect case leaseListSorted(RequestToken, EncodedResponse)
     /// A hash was computed, in this time in nanoseconds.
     indirect case hashed(HashJob, Result<EncodedResponse, EtcdError>, nanoseconds: UInt64)
     /// A chunk of a client's snapshot was read.

@@ -14,13 +14,14 @@ package enum ReadJob: Sendable {
     case history(HistoryJob)
     case compaction(CompactionScan)
     case prefixes(RequestToken, KeyStatistics, PrefixesRequest)
+    case leaseList(RequestToken, LeaseList, revision: Int64)
     case hash(HashJob)
     case snapshot(SnapshotRead)
 
     /// True if the job takes only milliseconds, and may run in any order with other jobs.
     package var isShort: Bool {
         switch self {
-        case .range, .rangeChunk, .txn, .history, .compaction: true
+        case .range, .rangeChunk, .txn, .history, .compaction, .leaseList: true
         case .prefixes, .hash, .snapshot: false
         }
     }
@@ -38,6 +39,8 @@ package enum ReadJob: Sendable {
         case .prefixes(let token, let statistics, let request):
             return .prefixesRead(
                 token, EncodedResponse(revision: statistics.revision, body: statistics.prefixes(request).encoded()))
+        case .leaseList(let token, let list, let revision):
+            return .leaseListSorted(token, list.response(revision: revision))
         case .hash(let job):
             let start = stopwatch()
             let result = job.run()

@@ -39,6 +39,7 @@ package final class LeaseKeeper: Component {
     let proposals: Proposals
     private let reads: Reads
     private let leaderRequests: LeaderRequests
+    private let lists: LeaseLists
     /// Remaining times of all leases. Runs only on the leader.
     var clock: LeaseClock
     /// Numbers of granted, renewed, revoked and expired leases since the start.
@@ -51,14 +52,17 @@ package final class LeaseKeeper: Component {
     var nextCheck: UInt64 = 0
     /// Renewals that arrived after their lease had expired. They wait for its revocation.
     private var lateRenewals: [LeaseID: [Request]] = [:]
+    /// The tokens of the late renewals whose clients still wait.
+    private var lateTokens: Set<RequestToken> = []
     /// No late renewal has an earlier deadline than this time.
     private var earliestDeadline = UInt64.max
 
-    init(_ state: NodeState, proposals: Proposals, reads: Reads, leaderRequests: LeaderRequests) {
+    init(_ state: NodeState, proposals: Proposals, reads: Reads, leaderRequests: LeaderRequests, lists: LeaseLists) {
         self.state = state
         self.proposals = proposals
         self.reads = reads
         self.leaderRequests = leaderRequests
+        self.lists = lists
         let settings = state.settings
         clock = LeaseClock(
             settings: LeaseClock.Settings(
@@ -108,24 +112,26 @@ package final class LeaseKeeper: Component {
     /// Returns all leases that this member knows. The leader sorts them by expiry. The response is a
     /// `LeaseLeasesResponse`.
     package func list(from sender: Sender = .anonymous, _ token: RequestToken) {
-        let lessor = state.applier.leases
-        var ids = lessor.leaseIDs
+        // A stranger must not cause work for each lease.
+        guard isPermitted(listOf: [], sender, token) else { return }
+        lists.respond(token, count: state.applier.leases.leaseCount) { [unowned self] in
+            let lessor = state.applier.leases
+            let leases = lessor.indices.map { index in
+                (expiry: clock.term == nil ? 0 : clock.expiry(of: index), id: lessor.lease(at: index).id)
+            }
+            return isPermitted(listOf: leases.map(\.id), sender, token) ? .leases(leases) : nil
+        }
+    }
+
+    /// Returns whether a sender may list these leases. Rejects the request otherwise.
+    private func isPermitted(listOf ids: [LeaseID], _ sender: Sender, _ token: RequestToken) -> Bool {
         do throws(EtcdError) {
             try state.check(.leaseList(ids), sender)
+            return true
         } catch {
-            return state.reject(token, error)
+            state.reject(token, error)
+            return false
         }
-        if clock.term != nil {
-            let ends = ids.map { (expiry: lessor.index(of: $0).map { clock.expiry(of: $0) } ?? 0, id: $0) }
-            ids = ends.sorted { ($0.expiry, $0.id) < ($1.expiry, $1.id) }.map(\.id)
-        }
-        var response = LeaseLeasesResponse()
-        response.leases = ids.map { id in
-            var status = LeaseStatus()
-            status.id = id.rawValue
-            return status
-        }
-        state.respond(token, response)
     }
 
     private func request(
@@ -180,22 +186,36 @@ package final class LeaseKeeper: Component {
 
     /// Serves a request, after this member has confirmed that it was the leader when the request arrived.
     private func serve(_ request: Request) {
-        guard let index = state.applier.leases.index(of: request.id) else { return respondNoLease(request) }
-        guard clock.term != nil else {
-            if request.kind == .renewal { return forward(request) }
-            return state.reject(request.token, .leaderChanged)
-        }
+        guard let index = indexToServe(request) else { return }
         switch request.kind {
         case .renewal: renew(request, at: index)
-        case .timeToLive(let wantsKeys):
-            let lease = state.applier.leases.lease(at: index)
-            var response = LeaseTimeToLiveResponse()
-            response.id = request.id.rawValue
-            response.ttl = clock.remainingSeconds(of: index)
-            response.grantedTTL = lease.grantedTTLSeconds
-            if wantsKeys { response.keys = lease.sortedKeys }
-            state.respond(request.token, response)
+        case .timeToLive(keys: false): state.respond(request.token, timeToLive(at: index))
+        case .timeToLive(keys: true):
+            lists.respond(request.token, count: state.applier.leases.lease(at: index).keyCount) { [unowned self] in
+                indexToServe(request).map { .keys(timeToLive(at: $0), state.applier.leases.lease(at: $0)) }
+            }
         }
+    }
+
+    /// Returns the index of a request's lease. If there is no such lease or its clock does not run, it responds to the request
+    /// or forwards it, and returns nil.
+    private func indexToServe(_ request: Request) -> Int? {
+        guard let index = state.applier.leases.index(of: request.id) else {
+            respondNoLease(request)
+            return nil
+        }
+        if clock.term != nil { return index }
+        if request.kind == .renewal { forward(request) } else { state.reject(request.token, .leaderChanged) }
+        return nil
+    }
+
+    private func timeToLive(at index: Int) -> LeaseTimeToLiveResponse {
+        let lease = state.applier.leases.lease(at: index)
+        var response = LeaseTimeToLiveResponse()
+        response.id = lease.id.rawValue
+        response.ttl = clock.remainingSeconds(of: index)
+        response.grantedTTL = lease.grantedTTLSeconds
+        return response
     }
 
     private func respondNoLease(_ request: Request) {
@@ -227,6 +247,7 @@ package final class LeaseKeeper: Component {
             }
             reached(.nodeRenewalTooLate)
             lateRenewals[renewal.id, default: []].append(renewal)
+            lateTokens.insert(renewal.token)
             earliestDeadline = min(earliestDeadline, renewal.deadline)
         } else if let last = clock.checkpointToReset(lease, at: index) {
             resetCheckpoint(last, for: renewal)
@@ -256,6 +277,17 @@ package final class LeaseKeeper: Component {
         }
     }
 
+    func cancel(_ token: RequestToken) { lateTokens.remove(token) }
+
+    /// Removes the late renewals of a lease that meet a condition, and returns them. Drops its cancelled renewals.
+    private func takeLateRenewals(of id: LeaseID, where isDue: (Request) -> Bool = { _ in true }) -> [Request] {
+        let renewals = (lateRenewals.removeValue(forKey: id) ?? []).filter { lateTokens.contains($0.token) }
+        let (due, waiting) = (renewals.filter(isDue), renewals.filter { !isDue($0) })
+        if !waiting.isEmpty { lateRenewals[id] = waiting }
+        for renewal in due { lateTokens.remove(renewal.token) }
+        return due
+    }
+
     // MARK: Time
 
     /// Time of the next scheduled work, in nanoseconds of the monotonic clock.
@@ -275,11 +307,10 @@ package final class LeaseKeeper: Component {
         guard state.now >= earliestDeadline else { return }
         earliestDeadline = .max
         for id in lateRenewals.keys.sorted() {
-            let renewals = lateRenewals.removeValue(forKey: id) ?? []
-            let waiting = renewals.filter { $0.deadline > state.now }
-            if !waiting.isEmpty { lateRenewals[id] = waiting }
-            earliestDeadline = min(earliestDeadline, waiting.lazy.map(\.deadline).min() ?? .max)
-            for renewal in renewals where renewal.deadline <= state.now { state.reject(renewal.token, .timeout) }
+            for renewal in takeLateRenewals(of: id, where: { $0.deadline <= state.now }) {
+                state.reject(renewal.token, .timeout)
+            }
+            earliestDeadline = min(earliestDeadline, lateRenewals[id]?.lazy.map(\.deadline).min() ?? .max)
         }
     }
 
@@ -300,11 +331,9 @@ package final class LeaseKeeper: Component {
         clock.demote()
         expired = []
         revocationCount = 0
-        let renewals = lateRenewals
-        lateRenewals = [:]
         earliestDeadline = .max
-        for id in renewals.keys.sorted() {
-            for renewal in renewals[id] ?? [] { forward(renewal) }
+        for id in lateRenewals.keys.sorted() {
+            for renewal in takeLateRenewals(of: id) { forward(renewal) }
         }
     }
 
@@ -327,7 +356,7 @@ package final class LeaseKeeper: Component {
         case .removed(let id, let index):
             clock.remove(index)
             counters.revoked()
-            for renewal in lateRenewals.removeValue(forKey: id) ?? [] { respondNoLease(renewal) }
+            for renewal in takeLateRenewals(of: id) { respondNoLease(renewal) }
         case .checkpointed(let ids):
             for id in ids {
                 guard let index = state.applier.leases.index(of: id) else { continue }

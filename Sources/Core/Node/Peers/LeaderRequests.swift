@@ -1,5 +1,6 @@
 internal import Apply
 internal import DequeModule
+internal import HeapModule
 internal import Membership
 internal import Primitives
 internal import Raft
@@ -30,7 +31,12 @@ final class LeaderRequests: Component {
     }
 
     /// A time in nanoseconds of the monotonic clock, and the number of the request that waits for it.
-    private typealias Timer = (time: UInt64, number: UInt64)
+    private struct Timer: Comparable {
+        var time: UInt64
+        var number: UInt64
+
+        static func < (lhs: Timer, rhs: Timer) -> Bool { (lhs.time, lhs.number) < (rhs.time, rhs.number) }
+    }
 
     /// The attempts in progress at one member. Attempts at a silent former leader therefore do not delay new requests.
     ///
@@ -69,8 +75,9 @@ final class LeaderRequests: Component {
     private var lastNumber: UInt64 = 0
     /// Requests that wait for a leader or for room in its window.
     private var ready: Deque<UInt64> = []
-    /// The clients' deadlines and the times of the next attempts, each in order.
-    private var deadlines: Deque<Timer> = []
+    /// The clients' deadlines. A request that has already waited elsewhere can have an earlier one than the previous requests.
+    private var deadlines = Heap<Timer>()
+    /// The times of the next attempts, in order.
     private var retries: Deque<Timer> = []
     private var windows: [MemberID: Window] = [:]
 
@@ -90,9 +97,7 @@ final class LeaderRequests: Component {
         requests[lastNumber] = Request(kind: kind, token: token, complete: complete)
         numbers[token] = lastNumber
         ready.append(lastNumber)
-        // Only a request that has already waited elsewhere can have an earlier deadline than the previous ones.
-        let position = deadlines.lastIndex { $0.time <= deadline }.map { $0 + 1 } ?? 0
-        deadlines.insert((deadline, lastNumber), at: position)
+        deadlines.insert(Timer(time: deadline, number: lastNumber))
     }
 
     /// Drops the request of a client that has gone. Other tokens are ignored.
@@ -105,7 +110,7 @@ final class LeaderRequests: Component {
     private func take(_ number: UInt64) -> Request? {
         guard let request = requests.removeValue(forKey: number) else { return nil }
         if numbers[request.token] == number { numbers[request.token] = nil }
-        while let first = deadlines.first, requests[first.number] == nil { deadlines.removeFirst() }
+        while let first = deadlines.min, requests[first.number] == nil { deadlines.removeMin() }
         while let first = ready.first, requests[first] == nil { ready.removeFirst() }
         return request
     }
@@ -117,7 +122,7 @@ final class LeaderRequests: Component {
     }
 
     var nextDeadline: UInt64 {
-        let timer = min(deadlines.first?.time ?? .max, retries.first?.time ?? .max)
+        let timer = min(deadlines.min?.time ?? .max, retries.first?.time ?? .max)
         if ready.isEmpty { return timer }
         guard let leader = remoteLeader else { return state.isLeader ? 0 : timer }
         return min(timer, windows[leader.id]?.nextRoom ?? 0)
@@ -125,7 +130,7 @@ final class LeaderRequests: Component {
 
     /// Rejects the requests that have timed out.
     func tick() {
-        while let first = deadlines.first, first.time <= state.now {
+        while let first = deadlines.min, first.time <= state.now {
             guard let request = take(first.number) else { unreachable("the first deadline belongs to a request") }
             state.reject(request.token, state.hasLeader ? .timeout : .noLeader)
         }
@@ -161,7 +166,7 @@ final class LeaderRequests: Component {
             take(number)
         } else {
             reached(.nodeLeaderRequestRetried)
-            retries.append((state.now + Self.retryNanoseconds, number))
+            retries.append(Timer(time: state.now + Self.retryNanoseconds, number: number))
         }
     }
 }

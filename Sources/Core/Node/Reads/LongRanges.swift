@@ -62,7 +62,7 @@ package final class LongRanges: Component {
     }
 
     /// Abandons the range of a client that has gone, before its next job. Other tokens are ignored.
-    package func cancel(_ token: RequestToken) { pending.remove(token) }
+    func cancel(_ token: RequestToken) { pending.remove(token) }
 
     // MARK: Jobs
 

@@ -55,14 +55,8 @@ package final class Reads: Component {
         }
     }
 
-    /// Drops a request that waits for its read index, or a long transaction, without a response. Unknown requests are ignored.
-    ///
-    /// The limits on requests in progress no longer count a cancelled request. While the leader does not respond or this member
-    /// is behind, such requests could therefore fill the memory.
-    package func cancel(_ token: RequestToken) {
-        pending.cancel(token)
-        txns.cancel(token)
-    }
+    /// Drops a request that waits for its read index.
+    func cancel(_ token: RequestToken) { pending.cancel(token) }
 
     /// Computes the hash of the keys at a revision; 0 is the current one.
     package func hashKV(revision: Int64, _ token: RequestToken) {
