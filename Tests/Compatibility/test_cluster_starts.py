@@ -66,6 +66,21 @@ def test_force_new_cluster():
             check(f"force-new-cluster with data of {program}: still the only member after a restart", members(last) == [("m2", False)], members(last))
 
 
+def test_old_members_return_after_force_new_cluster():
+    """Two of three are a quorum of the old cluster, which must not continue beside the new one."""
+    with Cluster(["martlet"] * 3) as cluster:
+        cluster.settle()
+        reset, *old = cluster.members
+        for member in cluster.members:
+            member.kill()
+        reset.extra = ["--force-new-cluster"]
+        reset.start()
+        for member in old:
+            member.launch()
+        check("the removed members stop", wait_until(lambda: not any(member.alive() for member in old))
+              and all(member.has_logged("data-dir used by this member must be removed") for member in old), old[0].log_tail())
+
+
 def test_force_new_cluster_by_etcd():
     """Opens a log that a real etcd has changed with --force-new-cluster. It replaces discarded entries by others with the same index and term."""
     with Cluster(["etcd"] * 3) as cluster:

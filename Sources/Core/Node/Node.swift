@@ -159,7 +159,8 @@ package final class Node {
     /// Starts the member. The next `takeEffects` returns its first effects.
     package func start() {
         guard !state.applier.cluster.isRemoved(memberID) else { return state.stop(.removed) }
-        if !peers.all.isEmpty { peers.membersChanged() }
+        // Also without peers: removed members that return must learn of their removal, or they could form a second cluster.
+        peers.membersChanged()
         defragmentation.beginIfWorthwhile()
         if !needsInitialCheck || !corruptionChecks.startInitialCheck() { clock.start() }
     }
