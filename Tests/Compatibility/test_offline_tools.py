@@ -188,6 +188,18 @@ def test_restored_without_wal_dir(snapshot: str, tool: str, tmp_path) -> None:  
             server.start()
 
 
+def test_start_after_an_interrupted_restore(snapshot: str, tmp_path) -> None:  # pylint: disable=redefined-outer-name
+    """Scripts skip the restore if the directory is not empty."""
+    data = tmp_path / "data"
+    (data / "restore.tmp" / "member" / "snap").mkdir(parents=True)
+    with pytest.raises(RuntimeError, match="restore of .* is incomplete"), Server(data=str(data)):
+        pass
+    assert run(MARTLETUTL, "snapshot", "restore", snapshot, "--data-dir", data)[0] == 0
+    with Server(data=str(data)) as server, server.client() as client:
+        count = client.call("KV/Range", key=b"\0", range_end=b"\0", count_only=True)["count"]
+        check("the restore can be repeated", count == live_keys(snapshot), count)
+
+
 @pytest.mark.parametrize("is_restored", [False, True])
 def test_wal_dir_on_its_own_volume(snapshot: str, is_restored: bool, tmp_path) -> None:  # pylint: disable=redefined-outer-name
     """The directory is a link, and contains `lost+found`."""

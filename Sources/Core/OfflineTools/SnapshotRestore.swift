@@ -85,6 +85,17 @@ package struct SnapshotRestore {
         }
     }
 
+    /// Throws if a restore has begun in the data directory, and has not finished.
+    ///
+    /// - Parameter settings: The settings of a member without a log, which would otherwise start with no keys.
+    package static func checkNoneIsUnfinished(for settings: NodeSettings, on disk: any Disk) throws(OfflineError) {
+        let path = "\(settings.dataDirectory)/\(unfinishedName)"
+        guard try reporting({ () throws(DiskError) in try disk.exists(path) }) else { return }
+        throw OfflineError(
+            "the restore of \"\(settings.dataDirectory)\" is incomplete: repeat it, or remove \"\(path)\" to start without it"
+        )
+    }
+
     /// Completes a restore without `--wal-dir` for a member that starts with that flag. Does nothing for other directories.
     ///
     /// etcd finds no log then, and creates a cluster from its own flags and the restored keys (etcd v3.6

@@ -188,6 +188,7 @@ extension Server {
             }
             return settings
         }
+        try SnapshotRestore.checkNoneIsUnfinished(for: settings, on: disk)
         let bootstrap = Bootstrap(
             settings: configuration.bootstrap, peerURLs: advertisedPeerURLs,
             running: PeerCluster(settings: peers),
