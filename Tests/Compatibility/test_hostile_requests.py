@@ -281,7 +281,7 @@ def test_many_requests_that_a_follower_forwards():
             for _ in range(3):
                 calls = [ask.future(encode("etcdserverpb.LeaseTimeToLiveRequest", {"ID": 7}), timeout=60) for _ in range(2000)]
                 check("all succeed", (codes := {call.code() for call in calls}) == {grpc.StatusCode.OK}, codes)
-            check("they share connections", (count := opened_connections() - before) < 4000, count)
+            check("they share connections", (count := opened_connections() - before) < 1000, count)
 
 
 def test_many_keys_of_a_lease_at_a_follower():

@@ -18,22 +18,19 @@ import Testing
         defer { cluster.close() }
         let follower = try cluster.followers()[0]
         let tokens = renew(count: 1000, at: follower)
-        #expect(follower.requests.count == 256)
+        #expect(follower.requests.count == PeerRequest.maxForwardedCount)
         cluster.settle()
         #expect(tokens.allSatisfy { (try? follower.reply(to: $0)?.get()) != nil })
     }
 
-    @Test func slowAttemptsSlowlyLeadToMore() throws {
+    @Test func waitingRequestsTimeOutBehindSlowAttempts() throws {
         let cluster = try TestCluster.ready()
         defer { cluster.close() }
         let follower = try cluster.followers()[0]
-        let tokens = renew(count: 300, at: follower)
-        var counts = [exchange(&follower.requests, with: []).count]
-        for _ in 0..<4 {
-            follower.advance(milliseconds: 100)
-            counts.append(exchange(&follower.requests, with: []).count)
-        }
-        #expect(counts == [256, 16, 16, 12, 0])
+        let tokens = renew(count: 1000, at: follower)
+        follower.requests = []
+        follower.advance(milliseconds: 400)
+        #expect(follower.requests.isEmpty)
         cluster.advance(milliseconds: 7100)
         #expect(tokens.allSatisfy { follower.reply(to: $0) == .failure(.timeout) })
     }
@@ -44,7 +41,7 @@ import Testing
         let (leader, follower, successor) = (
             try cluster.theLeader(), try cluster.followers()[0], try cluster.followers()[1]
         )
-        _ = renew(count: 256, at: follower)
+        _ = renew(count: PeerRequest.maxForwardedCount, at: follower)
         follower.requests = []
         let next = renew(count: 1, at: follower)[0]
         #expect(follower.requests.isEmpty)

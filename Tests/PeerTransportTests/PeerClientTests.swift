@@ -1,4 +1,5 @@
 import EtcdMessages
+import HTTPMessages
 import Metrics
 import Node
 import PeerProtocol
@@ -87,6 +88,23 @@ import Testing
                 client.count { if case .responded(3, .failure(.unreachable("EOF"))) = $0 { true } else { false } } == 1
             })
         client.stop()
+    }
+
+    @Test func laterRequestsSkipASilentURL() throws {
+        let version = HTTPResponse(200, body: Bytes(text: #"{"etcdserver":"3.6.0"}"#))
+        let other = try TestPeer(0xA2, respond: { $0.respond(version) })
+        let member = try TestPeer(0xA3) { $0.responseTimeoutMilliseconds = 2000 }
+        let urls = [url, other.url]
+        member.transport.setPeers([Peer(id: other.id, peerURLs: urls)], removed: [])
+        for number: UInt64 in 1...2 {
+            member.transport.send(PeerRequest(number: number, to: other.id, peerURLs: urls, kind: .version))
+            #expect(
+                member.wait { member.count { if case .responded(number, .success) = $0 { true } else { false } } == 1 })
+        }
+        member.stop()
+        var lines: [String?] = []
+        while let connection = listener.accept(withinMilliseconds: 0) { lines.append(connection.message()?.line) }
+        #expect(lines.count { $0 == "GET /version HTTP/1.1" } == 1)
     }
 
     @Test func unusableConnectionsAreNotReused() throws {

@@ -22,7 +22,12 @@ enum PeerRequests {
         if case .leaseTimeToLive(let message) = request.kind, message.keys {
             httpRequest.maxResponseByteCount = 1 << 30
         }
-        tryNext(request, httpRequest, PeerEndpoints(request.peerURLs).all[...], hub, lastError: "the peer has no URL")
+        var endpoints = PeerEndpoints(request.peerURLs).all
+        // Starts with the URL that has not failed yet. Otherwise, each request would wait for the timeouts of those before it.
+        if let working = hub.link(request.to)?.endpoints.current, let index = endpoints.firstIndex(of: working) {
+            endpoints.swapAt(0, index)
+        }
+        tryNext(request, httpRequest, endpoints[...], hub, lastError: "the peer has no URL")
     }
 
     private static func tryNext(
@@ -36,7 +41,9 @@ enum PeerRequests {
         hub.client.send(httpRequest, to: endpoint).assumeIsolated().whenComplete { result in
             let lastError: String
             switch result {
-            case .failure(let error): lastError = HTTPClient.describe(error)
+            case .failure(let error):
+                hub.link(request.to)?.endpoints.failed(endpoint)
+                lastError = HTTPClient.describe(error)
             case .success(let response):
                 let result = request.kind.result(status: response.status, body: response.body)
                 guard case .failure(.unreachable(let text)) = result else {

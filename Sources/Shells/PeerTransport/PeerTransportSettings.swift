@@ -1,5 +1,6 @@
 package import Environment
 package import HTTP
+internal import Node
 internal import Primitives
 
 /// Settings of the peer transport. Defaults are those of etcd where it has the same setting (etcd v3.6
@@ -41,8 +42,8 @@ package struct PeerTransportSettings: Sendable {
     /// Maximum number of pipeline messages in flight to a peer; `maxPipelineQueueCount` limits the queued ones.
     package var maxPipelineCount = 4
     package var maxPipelineQueueCount = 64
-    /// Maximum number of idle connections to a peer: the number of requests that a member usually forwards at a time.
-    package var maxIdleConnectionCount = 256
+    /// Maximum number of idle connections to a peer. With fewer, each burst of forwarded requests would open connections again.
+    package var maxIdleConnectionCount = PeerRequest.maxForwardedCount
     /// Maximum size of received messages that the core has not processed, in bytes. Above it, reading pauses.
     package var maxUnprocessedByteCount = 64 << 20
 

@@ -14,7 +14,7 @@ internal import Raft
 /// ready ──> sent ──> completed
 ///   └── retries <──┘
 /// ```
-/// Each attempt needs a connection to the leader, so their number is limited (`Window`).
+/// Each attempt needs a connection to the leader, so their number is limited (`PeerRequest.maxForwardedCount`).
 final class LeaderRequests: Component {
     /// The end of a forwarded request.
     enum Outcome {
@@ -38,32 +38,6 @@ final class LeaderRequests: Component {
         static func < (lhs: Timer, rhs: Timer) -> Bool { (lhs.time, lhs.number) < (rhs.time, rhs.number) }
     }
 
-    /// The attempts in progress at one member. Attempts at a silent former leader therefore do not delay new requests.
-    ///
-    /// The limit grows while requests wait, because a distant leader or an unreachable URL needs more attempts for the same
-    /// rate. It grows slowly, because the TLS handshakes of many new connections would delay Raft's messages.
-    private struct Window {
-        private static let maxLimit = 2048
-        private static let growthCount = 16
-        private static let growthNanoseconds: UInt64 = 100_000_000
-
-        var attemptCount = 0
-        private var limit = 256
-        private var nextGrowth: UInt64
-
-        init(now: UInt64) { nextGrowth = now + Self.growthNanoseconds }
-
-        var hasRoom: Bool { attemptCount < limit }
-        /// Earliest time of a further attempt if no attempt ends, in nanoseconds of the monotonic clock.
-        var nextRoom: UInt64 { hasRoom ? 0 : limit < Self.maxLimit ? nextGrowth : .max }
-
-        mutating func growIfFull(now: UInt64) {
-            guard !hasRoom, now >= nextRoom else { return }
-            limit += Self.growthCount
-            nextGrowth = now + Self.growthNanoseconds
-        }
-    }
-
     /// Time between a failed attempt and the next one, in nanoseconds.
     private static let retryNanoseconds: UInt64 = 50_000_000
 
@@ -73,13 +47,14 @@ final class LeaderRequests: Component {
     private var requests: [UInt64: Request] = [:]
     private var numbers: [RequestToken: UInt64] = [:]
     private var lastNumber: UInt64 = 0
-    /// Requests that wait for a leader or for room in its window.
+    /// Requests that wait for a leader, or for the end of an attempt.
     private var ready: Deque<UInt64> = []
     /// The clients' deadlines. A request that has already waited elsewhere can have an earlier one than the previous requests.
     private var deadlines = Heap<Timer>()
     /// The times of the next attempts, in order.
     private var retries: Deque<Timer> = []
-    private var windows: [MemberID: Window] = [:]
+    /// Numbers of attempts in progress, by member. Attempts at a silent former leader therefore do not delay new requests.
+    private var attemptCounts: [MemberID: Int] = [:]
 
     init(_ state: NodeState, peerRequests: PeerRequests) {
         self.state = state
@@ -125,8 +100,10 @@ final class LeaderRequests: Component {
         let timer = min(deadlines.min?.time ?? .max, retries.first?.time ?? .max)
         if ready.isEmpty { return timer }
         guard let leader = remoteLeader else { return state.isLeader ? 0 : timer }
-        return min(timer, windows[leader.id]?.nextRoom ?? 0)
+        return hasRoom(at: leader.id) ? 0 : timer
     }
+
+    private func hasRoom(at member: MemberID) -> Bool { attemptCounts[member] ?? 0 < PeerRequest.maxForwardedCount }
 
     /// Rejects the requests that have timed out.
     func tick() {
@@ -147,20 +124,17 @@ final class LeaderRequests: Component {
             reached(.nodeBecameLeaderDuringRequest)
             for number in exchange(&ready, with: []) { _ = take(number)?.complete(.isLeader) }
         } else if let leader = remoteLeader {
-            var window = windows[leader.id] ?? Window(now: state.now)
-            window.growIfFull(now: state.now)
-            while window.hasRoom, let number = ready.popFirst() {
+            while hasRoom(at: leader.id), let number = ready.popFirst() {
                 guard let kind = requests[number]?.kind else { continue }
-                window.attemptCount += 1
+                attemptCounts[leader.id, default: 0] += 1
                 peerRequests.send(kind, to: leader) { [unowned self] in attemptEnded(number, at: leader.id, $0) }
             }
-            windows[leader.id] = window
         }
     }
 
     private func attemptEnded(_ number: UInt64, at member: MemberID, _ result: Result<PeerResponse, PeerRequestError>) {
-        windows[member]?.attemptCount -= 1
-        if windows[member]?.attemptCount == 0, ready.isEmpty { windows[member] = nil }
+        attemptCounts[member]? -= 1
+        if attemptCounts[member] == 0 { attemptCounts[member] = nil }
         guard let request = requests[number] else { return }
         if request.complete(.response(result)) {
             take(number)

@@ -22,6 +22,11 @@ package struct PeerRequest: Sendable {
         case promote(MemberID, userToken: Bytes? = nil)
     }
 
+    /// Maximum number of clients' requests that a follower forwards to its leader at a time. Each has its own connection. More
+    /// would serve a distant leader faster, but their TLS handshakes would delay Raft's messages, and four followers could use all
+    /// connections of the leader's peer port.
+    package static let maxForwardedCount = 768
+
     /// Identifies the request in `PeerRequests.completed`.
     package let number: UInt64
     package let to: MemberID
