@@ -87,6 +87,25 @@ import Testing
         #expect(member.reply(to: token) == .failure(.userEmpty) && member.readJobs.isEmpty)
     }
 
+    @Test func aRoundChecksThePermissionsForOneList() throws {
+        let member = try member()
+        defer { member.close() }
+        try KnownBugTests.addUsers(to: member.node.applier.auth)
+        try member.node.applier.auth.enable()
+        var request = LeaseTimeToLiveRequest()
+        (request.id, request.keys) = (1, true)
+        let (first, second, root) = (member.token(), member.token(), member.token())
+        for (token, user) in [(first, "alice"), (second, "alice"), (root, "root")] {
+            member.node.leases.timeToLive(request, from: .user(Bytes(text: user)), token)
+        }
+        #expect(member.node.takeEffects().count { if case .respond = $0 { true } else { false } } == 1)
+        member.pump()
+        #expect(member.reply(to: second) == .failure(.permissionDenied))
+        for _ in 0..<3 { member.pump() }
+        member.settle()
+        #expect(try keyResponse(member, root).keys.count == Self.count)
+    }
+
     @Test func waitingRequestsTimeOutUnlessTheyAreCancelled() throws {
         let member = try member()
         defer { member.close() }

@@ -146,8 +146,7 @@ extension EtcdServices {
 
     private func leaseTimeToLive(_ message: RawSpan, _ token: RequestToken) throws(EtcdError) {
         let request = try decode(LeaseTimeToLiveRequest.self, message)
-        try check(.leaseTimeToLive(request), token)
-        node.leases.timeToLive(request, token)
+        node.leases.timeToLive(request, from: sender(token), token)
     }
 
     private func leaseLeases(_ message: RawSpan, _ token: RequestToken) throws(EtcdError) {

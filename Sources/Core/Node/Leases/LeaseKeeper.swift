@@ -94,8 +94,16 @@ package final class LeaseKeeper: Component {
 
     /// Returns the remaining time to live of a lease and optionally its sorted keys. The response is a
     /// `LeaseTimeToLiveResponse`, with time to live -1 if the lease does not exist.
-    package func timeToLive(_ message: LeaseTimeToLiveRequest, _ token: RequestToken) {
-        route(request(LeaseID(message.id), .timeToLive(keys: message.keys), token))
+    package func timeToLive(_ message: LeaseTimeToLiveRequest, from sender: Sender = .anonymous, _ token: RequestToken)
+    {
+        guard permits(.leaseTimeToLive(LeaseTimeToLiveRequest()), sender, token) else { return }
+        let request = request(LeaseID(message.id), .timeToLive(keys: message.keys), token)
+        guard message.keys, state.applier.auth.isEnabled else { return route(request) }
+        // The check takes time for each key, so it waits for its turn like the list.
+        lists.respond(token, count: state.applier.leases.lease(request.id)?.keyCount ?? 0) { [unowned self] in
+            if permits(.leaseTimeToLive(message), sender, token) { route(request) }
+            return nil
+        }
     }
 
     /// Returns the remaining time to live of a lease to another member, with the same errors as `keepAliveForPeer`. Any
@@ -113,20 +121,22 @@ package final class LeaseKeeper: Component {
     /// `LeaseLeasesResponse`.
     package func list(from sender: Sender = .anonymous, _ token: RequestToken) {
         // A stranger must not cause work for each lease.
-        guard isPermitted(listOf: [], sender, token) else { return }
+        guard permits(.leaseList([]), sender, token) else { return }
         lists.respond(token, count: state.applier.leases.leaseCount) { [unowned self] in
             let lessor = state.applier.leases
             let leases = lessor.indices.map { index in
                 (expiry: clock.term == nil ? 0 : clock.expiry(of: index), id: lessor.lease(at: index).id)
             }
-            return isPermitted(listOf: leases.map(\.id), sender, token) ? .leases(leases) : nil
+            return permits(.leaseList(leases.map(\.id)), sender, token) ? .leases(leases) : nil
         }
     }
 
-    /// Returns whether a sender may list these leases. Rejects the request otherwise.
-    private func isPermitted(listOf ids: [LeaseID], _ sender: Sender, _ token: RequestToken) -> Bool {
+    /// Returns whether a sender may make a request. Rejects the request otherwise.
+    private func permits(_ request: @autoclosure () -> AuthorizedRequest, _ sender: Sender, _ token: RequestToken)
+        -> Bool
+    {
         do throws(EtcdError) {
-            try state.check(.leaseList(ids), sender)
+            try state.check(request(), sender)
             return true
         } catch {
             state.reject(token, error)

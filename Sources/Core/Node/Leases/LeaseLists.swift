@@ -8,7 +8,7 @@ package import Primitives
 ///
 /// A request waits without its list, which can be large, and sees the state at the start of its job.
 final class LeaseLists: Component {
-    /// Returns the current list. Returns nil if there is none, after it has responded to the request.
+    /// Returns the current list. Returns nil if it has responded to the request instead, or passed it on.
     typealias Source = () -> LeaseList?
 
     /// Maximum length of a list that the loop sorts itself. Thousands of requests can arrive in one round.
