@@ -12,9 +12,9 @@ import Testing
     private static let count = 129
 
     /// Returns a member with long lists of both kinds. Lease 1 has the keys, and expires last.
-    private func member() throws -> TestMember {
+    private func member(leaseCount: Int = count) throws -> TestMember {
         let member = try TestMember.ready()
-        for id in 1...Int64(Self.count) {
+        for id in 1...Int64(leaseCount) {
             var request = LeaseGrantRequest()
             (request.id, request.ttl) = (id, 1000 - id)
             _ = member.propose(Proposal(.leaseGrant, request))
@@ -104,6 +104,15 @@ import Testing
         for _ in 0..<3 { member.pump() }
         member.settle()
         #expect(try keyResponse(member, root).keys.count == Self.count)
+    }
+
+    @Test func aShortListOfLeasesWaitsIfItsCheckIsLong() throws {
+        let member = try member(leaseCount: 1)
+        defer { member.close() }
+        try KnownBugTests.addUsers(to: member.node.applier.auth)
+        try member.node.applier.auth.enable()
+        for _ in 0..<2 { member.node.leases.list(from: .user(Bytes(text: "alice")), member.token()) }
+        #expect(member.node.takeEffects().count { if case .respond = $0 { true } else { false } } == 1)
     }
 
     @Test func waitingRequestsTimeOutUnlessTheyAreCancelled() throws {

@@ -122,7 +122,9 @@ package final class LeaseKeeper: Component {
     package func list(from sender: Sender = .anonymous, _ token: RequestToken) {
         // A stranger must not cause work for each lease.
         guard permits(.leaseList([]), sender, token) else { return }
-        lists.respond(token, count: state.applier.leases.leaseCount) { [unowned self] in
+        // The check of the permissions can visit each key.
+        let keyCount = state.applier.auth.isEnabled ? state.mvcc.keyCount : 0
+        lists.respond(token, count: state.applier.leases.leaseCount + keyCount) { [unowned self] in
             let lessor = state.applier.leases
             let leases = lessor.indices.map { index in
                 (expiry: clock.term == nil ? 0 : clock.expiry(of: index), id: lessor.lease(at: index).id)

@@ -27,7 +27,7 @@ final class LeaseLists: Component {
 
     /// Responds to a request with a list, or with `timeout` if its job cannot start in time.
     ///
-    /// - Parameter count: The current length of the list.
+    /// - Parameter count: The number of leases and keys that the source and the sort visit at most.
     func respond(_ token: RequestToken, count: Int, source: @escaping Source) {
         if count > Self.maxShortCount {
             sources[token] = source
