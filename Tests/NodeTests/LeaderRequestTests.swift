@@ -23,6 +23,14 @@ import Testing
         #expect(tokens.allSatisfy { (try? follower.reply(to: $0)?.get()) != nil })
     }
 
+    @Test func manyFollowersShareTheConnectionsOfTheLeader() throws {
+        let cluster = try TestCluster.ready(count: 7)
+        defer { cluster.close() }
+        let follower = try cluster.followers()[0]
+        _ = renew(count: 1000, at: follower)
+        #expect(follower.requests.count == 512)
+    }
+
     @Test func waitingRequestsTimeOutBehindSlowAttempts() throws {
         let cluster = try TestCluster.ready()
         defer { cluster.close() }

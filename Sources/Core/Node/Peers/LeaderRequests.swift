@@ -38,6 +38,8 @@ final class LeaderRequests: Component {
         static func < (lhs: Timer, rhs: Timer) -> Bool { (lhs.time, lhs.number) < (rhs.time, rhs.number) }
     }
 
+    /// Number of connections that all followers together use at most. The leader's peer port needs its others for Raft.
+    private static let leaderConnectionCount = 3072
     /// Time between a failed attempt and the next one, in nanoseconds.
     private static let retryNanoseconds: UInt64 = 50_000_000
 
@@ -103,7 +105,10 @@ final class LeaderRequests: Component {
         return hasRoom(at: leader.id) ? 0 : timer
     }
 
-    private func hasRoom(at member: MemberID) -> Bool { attemptCounts[member] ?? 0 < PeerRequest.maxForwardedCount }
+    private func hasRoom(at member: MemberID) -> Bool {
+        let share = Self.leaderConnectionCount / max(1, state.applier.cluster.members.count - 1)
+        return attemptCounts[member] ?? 0 < min(PeerRequest.maxForwardedCount, share)
+    }
 
     /// Rejects the requests that have timed out.
     func tick() {

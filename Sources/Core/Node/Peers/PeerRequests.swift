@@ -23,8 +23,7 @@ package struct PeerRequest: Sendable {
     }
 
     /// Maximum number of clients' requests that a follower forwards to its leader at a time. Each has its own connection. More
-    /// would serve a distant leader faster, but their TLS handshakes would delay Raft's messages, and four followers could use all
-    /// connections of the leader's peer port.
+    /// would serve a distant leader faster, but their TLS handshakes would delay Raft's messages.
     package static let maxForwardedCount = 768
 
     /// Identifies the request in `PeerRequests.completed`.
