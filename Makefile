@@ -19,11 +19,13 @@ release: dependencies
 	$(BUILD) martlet
 	$(BUILD) martletutl
 
-# An optimized build uses little more than one core, so the builds, checks and downloads run together. The tests then have the machine to themselves.
+# An optimized build uses little more than one core, so the builds, checks and downloads run together.
+# The compatibility tests often wait for timeouts, and the simulations use the CPU time that they leave.
 test: test-dependencies
 	$(SWIFT) package resolve
 	$(MAKE) --jobs check oracles simulator release unit-build
-	$(MAKE) --jobs=1 unit simulation compatibility
+	$(MAKE) --jobs=1 unit
+	$(MAKE) --jobs compatibility simulation SIMULATION=--idle
 
 check: test-dependencies
 	Scripts/check
@@ -37,8 +39,8 @@ unit: unit-build ## a test that hangs fails after 20 minutes
 simulator: dependencies ## build the simulator, which also checks the recorded histories of the cluster tests
 	$(SWIFT) build --traits Simulation -c release --static-swift-stdlib --scratch-path .build/simulation --product martlet-sim
 
-simulation: simulator release test-dependencies ## run the simulations of `make test`
-	Scripts/test-simulation
+simulation: simulator release test-dependencies ## run the simulations of `make test`; SIMULATION contains arguments for the script
+	Scripts/test-simulation $(SIMULATION)
 
 compatibility: release simulator oracles
 	Scripts/test-compatibility
