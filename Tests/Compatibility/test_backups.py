@@ -71,7 +71,10 @@ def test_points_in_time(tmp_path):
                     wait_until(lambda: os.path.exists(f"{arguments[5]}/restore.tmp") or interrupted.poll() is not None, interval=0.001)
                     interrupted.kill()
                 [drilled] = backup("drill", directory, "--to", target)
-                assert os.path.exists(f"{arguments[5]}/member") or backup(*arguments) == [drilled]
+                if not os.path.exists(f"{arguments[5]}/member"):
+                    [repeated] = backup(*arguments)
+                    # The member continues to write snapshots of the latest revision, which have later times.
+                    assert repeated == drilled or target == "latest" and {**repeated, "time": drilled["time"]} == drilled
                 # The time of an entry is that of its round, which may have begun before the writes in progress.
                 assert first <= drilled["revision"] <= last + (len(writers) if first != target else 0)
                 with Server(data=arguments[5]) as restored, restored.client() as reader:
