@@ -24,7 +24,7 @@ import pytest
 from support.checks import check, finish, note
 from support.servers import OLDEST, RELEASES, SERVER, etcd_program, flags_like
 from traffic.cases import CASES, REQUESTS, Plan, Step, shorten
-from traffic.comparison import LIST, TTL_SLACK, Allowed, differences, readable
+from traffic.comparison import LIST, Allowed, differences, readable, ttl_slack
 from traffic.planning import CHAPTER, FULL, LEAST, chapters, plan_chapter, supported_cases
 from traffic.runner import run_chapter
 
@@ -43,7 +43,7 @@ class Comparison:
 
     def chapter(self, number: int, plan: Plan, expected: tuple, actual: tuple) -> None:
         """Compares the responses to a chapter's requests."""
-        shown, slack = 0, TTL_SLACK + abs(expected[2] - actual[2])  # one server may be faster
+        shown, slack = 0, ttl_slack(expected[2], actual[2])
         for (_, _, _, log), name in ((expected, self.etcd), (actual, "the server")):
             if log:
                 self.failures.append(f"{name} stopped in chapter {number} of seed {self.seed}: {log}")
@@ -168,7 +168,7 @@ def run(words: Sequence[str]) -> None:
         return
     began, comparison = time.time(), Comparison(arguments.seed, Allowed(LIST, arguments.release))
     for number, plan, expected, actual in pairs(arguments):
-        note(f"chapter {number}: {len(plan.steps)} steps; {comparison.etcd} {expected[2]:.1f} s, the other {actual[2]:.1f} s")
+        note(f"chapter {number}: {len(plan.steps)} steps; {comparison.etcd} {expected[2][-1]:.1f} s, the other {actual[2][-1]:.1f} s")
         comparison.chapter(number, plan, expected, actual)
     report_results(comparison, arguments, time.time() - began)
 

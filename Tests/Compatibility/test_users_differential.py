@@ -17,7 +17,7 @@ import pytest
 from support.checks import check, finish, note
 from support.servers import OLDEST, RELEASES, SERVER, etcd_program, flags_like, is_since
 from traffic.cases import shorten
-from traffic.comparison import TTL_SLACK, Allowed, differences, readable
+from traffic.comparison import Allowed, differences, readable, ttl_slack
 from traffic.runner import run_chapter
 from traffic.users import UserPlan
 
@@ -43,7 +43,7 @@ def run(words):
             expected, actual = (record.result() for record in records)
             for record in (expected, actual):
                 check(f"chapter {number}: the server processes all requests", len(record[0]) == len(steps) and not record[3], record[3])
-            slack = TTL_SLACK + abs(expected[2] - actual[2])  # one server may be faster
+            slack = ttl_slack(expected[2], actual[2])
             for step, theirs, ours in zip(steps, expected[0], actual[0]):
                 outcomes[theirs[0] == 0] += 1
                 a, b = readable(step, theirs, {}), readable(step, ours, {})

@@ -61,6 +61,12 @@ def named(value: object, names: Dict[int, str]) -> object:
     return names.get(value, value) if isinstance(value, int) and value > 1 << 32 else value
 
 
+def ttl_slack(expected: List[float], actual: List[float]) -> float:
+    """Returns by how many seconds two servers' remaining times to live can differ, given the times of their steps. Either can be faster for a while."""
+    leads = [one - other for one, other in zip(expected, actual)]
+    return TTL_SLACK + max(leads) - min(leads)
+
+
 def differences(step: Step, expected: Response, actual: Response, slack: float = TTL_SLACK) -> List[Difference]:
     if expected[0] != actual[0] or not same_text(expected[1], actual[1]):
         return [("status", f"{expected[0]} {expected[1]}".strip(), f"{actual[0]} {actual[1]}".strip())]

@@ -237,17 +237,18 @@ def crash_reason(server: Server) -> str:
 
 # etcd 3.5.1 sometimes crashes while it reads past events for a watch, because it uses released memory. The chapter is then repeated.
 KNOWN_CRASH = "kvsToEvents"
-Record = Tuple[List[Raw], Dict[str, int], float, str]
+Record = Tuple[List[Raw], Dict[str, int], List[float], str]
 
 
 def run_chapter(binary: str, flags: List[str], steps: List[Step], attempts: int = 3) -> Record:
-    """Runs a chapter with a new server. Returns its responses, the IDs it assigned, the seconds, and the end of its log if it crashed."""
+    """Runs a chapter with a new server. Returns its responses, the IDs it assigned, the seconds at its start and after each step, and the end of its log if it crashed."""
     record = attempt(binary, flags, steps)
     return run_chapter(binary, flags, steps, attempts - 1) if KNOWN_CRASH in record[3] and attempts > 1 else record
 
 
 def attempt(binary: str, flags: List[str], steps: List[Step]) -> Record:
     responses: List[Raw] = []
+    seconds = [0.0]
     with Server(binary, flags=flags) as server:
         runner, began = Runner(server), time.monotonic()
         try:
@@ -256,8 +257,9 @@ def attempt(binary: str, flags: List[str], steps: List[Step]) -> Record:
                     responses.append(runner.perform(step))
                 except Exception as error:  # recorded as a response, which will differ from the other server's
                     responses.append((-1, f"{type(error).__name__}: {error}", b""))
+                seconds.append(time.monotonic() - began)
                 if not server.alive():
                     break
         finally:
             runner.end()
-        return responses, runner.assigned, time.monotonic() - began, "" if server.alive() else crash_reason(server)
+        return responses, runner.assigned, seconds, "" if server.alive() else crash_reason(server)
