@@ -62,7 +62,7 @@ def named(value: object, names: Dict[int, str]) -> object:
 
 
 def ttl_slack(expected: List[float], actual: List[float]) -> float:
-    """Returns by how many seconds two servers' remaining times to live can differ, given the times of their steps. Either can be faster for a while."""
+    """Returns by how many seconds two servers' remaining times to live can differ, given the times of their steps. Either server can be faster for a while."""
     leads = [one - other for one, other in zip(expected, actual)]
     return TTL_SLACK + max(leads) - min(leads)
 

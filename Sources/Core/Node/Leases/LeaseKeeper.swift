@@ -96,6 +96,7 @@ package final class LeaseKeeper: Component {
     /// `LeaseTimeToLiveResponse`, with time to live -1 if the lease does not exist.
     package func timeToLive(_ message: LeaseTimeToLiveRequest, from sender: Sender = .anonymous, _ token: RequestToken)
     {
+        // A stranger must not wait in the queue of lists.
         guard permits(.leaseTimeToLive(LeaseTimeToLiveRequest()), sender, token) else { return }
         let request = request(LeaseID(message.id), .timeToLive(keys: message.keys), token)
         guard message.keys, state.applier.auth.isEnabled else { return route(request) }

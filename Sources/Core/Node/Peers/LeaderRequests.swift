@@ -38,7 +38,7 @@ final class LeaderRequests: Component {
         static func < (lhs: Timer, rhs: Timer) -> Bool { (lhs.time, lhs.number) < (rhs.time, rhs.number) }
     }
 
-    /// Number of connections that all followers together use at most. The leader's peer port needs its others for Raft.
+    /// Maximum number of connections of all followers together. Raft needs the remaining connections of the leader's peer port.
     private static let leaderConnectionCount = 3072
     /// Time between a failed attempt and the next one, in nanoseconds.
     private static let retryNanoseconds: UInt64 = 50_000_000
@@ -51,7 +51,7 @@ final class LeaderRequests: Component {
     private var lastNumber: UInt64 = 0
     /// Requests that wait for a leader, or for the end of an attempt.
     private var ready: Deque<UInt64> = []
-    /// The clients' deadlines. A request that has already waited elsewhere can have an earlier one than the previous requests.
+    /// The clients' deadlines. They can arrive out of order, because a request may have waited elsewhere.
     private var deadlines = Heap<Timer>()
     /// The times of the next attempts, in order.
     private var retries: Deque<Timer> = []
