@@ -29,6 +29,33 @@ let testSettings: [SwiftSetting] = [
     .treatAllWarnings(as: .error),
 ]
 
+/// The archives of the gRPC core and of the libraries that only it uses. A shared core needs 10 to 20 % more CPU time per call.
+let gRPCArchives: [LinkerSetting] = {
+    let abseil = [
+        "bad_optional_access", "bad_variant_access", "base", "city", "civil_time", "cord", "cord_internal",
+        "cordz_functions", "cordz_handle", "cordz_info", "debugging_internal", "demangle_internal",
+        "exponential_biased",
+        "graphcycles_internal", "hash", "hashtablez_sampler", "int128", "low_level_hash", "malloc_internal",
+        "random_internal_platform", "random_internal_pool_urbg", "random_internal_randen",
+        "random_internal_randen_hwaes",
+        "random_internal_randen_hwaes_impl", "random_internal_randen_slow", "random_internal_seed_material",
+        "random_seed_gen_exception", "random_seed_sequences", "raw_hash_set", "raw_logging_internal", "spinlock_wait",
+        "stacktrace", "status", "statusor", "str_format_internal", "strerror", "strings", "strings_internal",
+        "symbolize",
+        "synchronization", "throw_delegate", "time", "time_zone",
+    ]
+    let names = ["grpc", "gpr", "address_sorting", "upb", "re2", "cares"] + abseil.map { "absl_" + $0 }
+    let arguments = ["--start-group"] + names.map { "-l:lib\($0).a" } + ["--end-group", "-lssl", "-lcrypto", "-lz"]
+    return [.unsafeFlags(arguments.flatMap { ["-Xlinker", $0] })]
+}()
+
+/// The functions of the core that `CGRPCShim` wraps.
+let wrappedFunctions = [
+    "_Z28grpc_create_chttp2_transportRKN9grpc_core11ChannelArgsEP13grpc_endpointb",
+    "_Z53tsi_create_ssl_server_handshaker_factory_with_optionsPK33tsi_ssl_server_handshaker_options"
+        + "PP33tsi_ssl_server_handshaker_factory", "SSL_CTX_new",
+]
+
 /// A module in a layer, which is a folder under `Sources`.
 func module(_ name: String, layer: String, _ dependencies: [Target.Dependency]) -> Target {
     .target(name: name, dependencies: dependencies, path: "Sources/\(layer)/\(name)", swiftSettings: settings)
@@ -111,7 +138,7 @@ let package = Package(
             linkerSettings: [.linkedLibrary("resolv"), .linkedLibrary("crypt")]),
         .target(
             name: "CGRPCShim", dependencies: ["CGRPC"], path: "Sources/Shells/CGRPCShim",
-            linkerSettings: [.linkedLibrary("z")]),
+            linkerSettings: gRPCArchives + [.unsafeFlags(wrappedFunctions.flatMap { ["-Xlinker", "--wrap=" + $0] })]),
         .target(name: "CEtcdMessages", dependencies: ["CProtobufC"], path: "Sources/Base/CEtcdMessages"),
 
         // Base

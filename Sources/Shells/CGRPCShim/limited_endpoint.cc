@@ -1,5 +1,4 @@
 #include <absl/strings/string_view.h>
-#include <dlfcn.h>
 #include <grpc/grpc_security.h>
 #include <grpc/slice.h>
 #include <grpc/slice_buffer.h>
@@ -14,8 +13,8 @@
 
 // Limits the input of client connections before the gRPC core parses it, and divides long writes into chunks.
 //
-// The core creates the HTTP/2 transport of a connection with `grpc_create_chttp2_transport`, which it calls through its
-// procedure linkage table. The definition below therefore replaces the library's own. It wraps the connection's endpoint, which
+// The core creates the HTTP/2 transport of a connection with `grpc_create_chttp2_transport`. The linker directs these calls to
+// the function below (`--wrap` in Package.swift). It wraps the connection's endpoint, which
 // is above TLS, and calls the original function. The declarations are those of gRPC 1.51 (`src/core/lib/iomgr/endpoint.h`,
 // `src/core/ext/transport/chttp2/transport/chttp2_transport.h`).
 
@@ -83,7 +82,6 @@ constexpr uintptr_t success = 0;
 constexpr uintptr_t unavailable = 14 << 2;
 /// Maximum length of a write in bytes. Encrypting and sending it takes about a quarter of a millisecond.
 constexpr size_t chunk_length = 384 << 10;
-constexpr char transport_function[] = "_Z28grpc_create_chttp2_transportRKN9grpc_core11ChannelArgsEP13grpc_endpointb";
 
 /// Returns the endpoint in a call from the core.
 martlet_endpoint *limited(void *endpoint) {
@@ -293,20 +291,18 @@ grpc_endpoint *limit(
 
 }  // namespace
 
-/// Replaces the core's function of this name.
-grpc_transport *grpc_create_chttp2_transport(
+#define TRANSPORT_FUNCTION "_Z28grpc_create_chttp2_transportRKN9grpc_core11ChannelArgsEP13grpc_endpointb"
+using TransportFunction = grpc_transport *(const grpc_core::ChannelArgs &, grpc_endpoint *, bool);
+TransportFunction create_transport __asm__("__real_" TRANSPORT_FUNCTION);
+TransportFunction create_limited_transport __asm__("__wrap_" TRANSPORT_FUNCTION);
+
+grpc_transport *create_limited_transport(
     const grpc_core::ChannelArgs &arguments, grpc_endpoint *endpoint, bool is_client) {
-    using Function = grpc_transport *(*)(const grpc_core::ChannelArgs &, grpc_endpoint *, bool);
-    static const auto original = reinterpret_cast<Function>(dlsym(RTLD_NEXT, transport_function));
     if (!is_client) {
         void *limiter = arguments.GetVoidPointer(MARTLET_INPUT_LIMITER_ARGUMENT);
         if (limiter) endpoint = limit(endpoint, static_cast<const martlet_input_limiter *>(limiter), arguments);
     }
-    return original(arguments, endpoint, is_client);
-}
-
-int martlet_limits_input(void) {
-    return dlsym(RTLD_DEFAULT, transport_function) == reinterpret_cast<void *>(&grpc_create_chttp2_transport);
+    return create_transport(arguments, endpoint, is_client);
 }
 
 int martlet_endpoint_has_closed_peer(martlet_endpoint *endpoint) {

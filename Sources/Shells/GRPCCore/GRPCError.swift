@@ -4,8 +4,6 @@ internal import Glibc
 package enum GRPCError: Error, Hashable, Sendable, CustomStringConvertible {
     /// `CGRPCShim` has no declarations for the installed version of the gRPC core.
     case unsupportedCore(version: String)
-    /// The core creates transports without this program's function, so that a client could block all others.
-    case unlimitedCore
     /// The core rejected a method because its path is registered twice.
     case methodRejected(path: String)
     /// The core rejected the listener.
@@ -23,7 +21,6 @@ package enum GRPCError: Error, Hashable, Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .unsupportedCore(let version): "version \(version) of the gRPC core is not supported"
-        case .unlimitedCore: "the gRPC core does not use this program's functions for connections"
         case .methodRejected(let path): "the gRPC core rejected the method \(path)"
         case .listenerRejected: "the gRPC core rejected the listener"
         case .malformedAddress(let text): "\"\(text)\" does not have the form host:port"

@@ -22,7 +22,4 @@ enum GRPCLibrary {
 
     /// True if `CGRPCShim` contains the declarations for this version of the core.
     static var isSupported: Bool { version.hasPrefix("29.") }
-
-    /// True if the core calls the functions in `CGRPCShim/limited_endpoint.cc` and `CGRPCShim/tls_protocols.cc` instead of its own.
-    static var isLimited: Bool { martlet_limits_input() != 0 && martlet_limits_tls_protocols() != 0 }
 }

@@ -135,7 +135,6 @@ package final class GRPCServer: CallTransport {
     ) throws(GRPCError) {
         assertAlways(GRPCLibrary.isStarted)
         guard GRPCLibrary.isSupported else { throw .unsupportedCore(version: GRPCLibrary.version) }
-        guard GRPCLibrary.isLimited else { throw .unlimitedCore }
         self.settings = settings
         services = ServiceNames(paths: methods.map(\.path) + HealthService.paths)
         guard let queue = unsafe grpc_completion_queue_create_for_next(nil) else {

@@ -58,10 +58,6 @@ typedef struct martlet_input_limiter {
 /// Name of a server's channel argument whose value is a pointer to a `martlet_input_limiter`.
 #define MARTLET_INPUT_LIMITER_ARGUMENT "martlet.input_limiter"
 
-/// Returns 1 if the core's connections pass through this library, otherwise 0. This requires that the program's own
-/// definition of `grpc_create_chttp2_transport` replaces the core's.
-int martlet_limits_input(void);
-
 /// Sends the next chunk of a postponed write.
 void martlet_endpoint_resume_output(martlet_endpoint *endpoint);
 
@@ -77,9 +73,6 @@ void martlet_endpoint_resume(martlet_endpoint *endpoint);
 /// Sets the protocols that the core accepts with the certificates that it has just requested, on this thread.
 /// `cipher_suites` are those of TLS 1.2 in OpenSSL's format, or empty for the core's defaults.
 void martlet_set_tls_protocols(int accepts_tls12, int accepts_tls13, const char *cipher_suites);
-
-/// Returns 1 if the core applies these protocols, otherwise 0.
-int martlet_limits_tls_protocols(void);
 
 /// Disables the lock-order checks of the core's mutexes, a debugging aid in Debian's build of abseil that takes 7 % of the
 /// server's CPU for unary calls.
