@@ -37,7 +37,10 @@ class Prometheus:
     def __init__(self, folder, endpoints):
         self.port, rules = free_port(), folder / "etcd.yaml"
         with gzip.open(ETCD_RULES) as file:
-            rules.write_bytes(file.read())
+            content = yaml.safe_load(file)
+        for rule in content["groups"][0]["rules"]:
+            rule["labels"]["source"] = "etcd"  # alerts with the names and labels of Martlet's would write to the same series
+        rules.write_text(yaml.safe_dump(content), encoding="utf-8")
         configuration = {"global": {"scrape_interval": "500ms", "evaluation_interval": "1s"}, "rule_files": [RULES, str(rules)],
                          "scrape_configs": [{"job_name": "etcd", "static_configs": [{"targets": endpoints}]}]}
         (folder / "prometheus.yaml").write_text(yaml.safe_dump(configuration), encoding="utf-8")
@@ -48,6 +51,7 @@ class Prometheus:
     def running(self):
         with open(self.log, "wb") as log, subprocess.Popen(self.command, stdout=log, stderr=log, env=environment()) as process:
             try:
+                assert wait_until(lambda: isinstance(self.get("rules"), dict), 20), self.log.read_text()
                 yield self
             finally:
                 process.kill()
@@ -113,7 +117,8 @@ def firing(server):
 
 def test_alerts(prometheus):
     server, cluster = prometheus
-    groups = wait_until(lambda: [group for group in server.get("rules")["groups"] if all(rule["health"] != "unknown" for rule in group["rules"])], 20)
+    wait_until(lambda: sum(all(rule["health"] != "unknown" for rule in group["rules"]) for group in server.get("rules")["groups"]) == 2, 20)
+    groups = server.get("rules")["groups"]
     rules = [rule for group in groups for rule in group["rules"]]
     broken = [(rule["name"], rule.get("lastError")) for rule in rules if rule["health"] != "ok"]
     check("Prometheus evaluates all rules", len(groups) == 2 and not broken, (len(groups), broken))

@@ -21,6 +21,7 @@ def modes(binary):
     with Server(binary, ["--snapshot-count", "10"]) as server, server.client() as client:
         for _ in range(30):
             client.call("KV/Put", key=b"k")
+        server.stop()  # snapshots are written in the background
         found = {}
         for folder, folders, files in os.walk(server.data):
             for name in folders + files:

@@ -23,6 +23,8 @@ from traffic.users import UserPlan
 
 DIFFERENCES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "traffic", "user_differences.txt")
 FLAGS = ["--bcrypt-cost", "4"]
+# Until its next commit, etcd 3.5.30 can give a new user the roles of a deleted user with the same name.
+ETCD_FLAGS = ["--backend-batch-limit", "1"]
 CHAPTER = 1500  # requests to one new server
 LEAST_SHARE = 0.25  # minimum share of successful and of rejected requests
 
@@ -39,7 +41,7 @@ def run(words):
         for number in range(max(1, arguments.requests // CHAPTER)):
             steps = UserPlan(f"{arguments.seed}/{number}", min(CHAPTER, arguments.requests), checks_everything=is_since(release, "3.5.30, 3.6.11"),
                              checks_during_alarms=is_since(release, "3.6")).steps
-            records = [pool.submit(run_chapter, binary, FLAGS + more, steps) for binary, more in ((etcd_program(release), []), (SERVER, flags_like(release)))]
+            records = [pool.submit(run_chapter, binary, FLAGS + more, steps) for binary, more in ((etcd_program(release), ETCD_FLAGS), (SERVER, flags_like(release)))]
             expected, actual = (record.result() for record in records)
             for record in (expected, actual):
                 check(f"chapter {number}: the server processes all requests", len(record[0]) == len(steps) and not record[3], record[3])
