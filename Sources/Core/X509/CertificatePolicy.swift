@@ -1,0 +1,142 @@
+package import Primitives
+
+/// The rules that decide whether a certificate is accepted and which identity it has, for all ports and both directions.
+///
+/// They are those of Go 1.26 (`crypto/tls`, `crypto/x509`) and etcd v3.6 (`client/pkg/transport/listener.go`,
+/// `listener_tls.go`).
+package struct CertificatePolicy: Equatable, Sendable {
+    /// The side of a connection that presents a certificate.
+    package enum Party: Hashable, Sendable {
+        /// A client with its numeric IP address; nil for a Unix socket.
+        case client(address: String?)
+        /// A server with the host of its URL; nil for a Unix socket.
+        case server(host: String?)
+    }
+
+    /// The state of the revocation list.
+    package enum Revocations: Equatable, Sendable {
+        case list(RevocationList)
+        /// The file is missing or malformed. As in etcd, all certificates are rejected.
+        case unusable(reason: String)
+    }
+
+    /// Go's limit for presented certificates, which bounds the time of a signature check (`crypto/tls`, `checkKeySize`).
+    static let maxRSABitCount = 8192
+    private static let minRSABitCount = 1024
+
+    /// Authorities of clients; nil if clients need no certificate.
+    package var clientAuthorities: TrustedAuthorities?
+    /// Authorities of servers; nil if the certificates of servers are not verified.
+    package var serverAuthorities: TrustedAuthorities?
+    package var revocations = Revocations.list(RevocationList())
+    /// Permitted common names; empty for no restriction.
+    package var allowedCommonNames: [Bytes] = []
+    /// Host names and IP addresses of which a certificate must contain at least one; empty for no restriction.
+    package var allowedHosts: [String] = []
+    /// True if the host names and IP addresses in a client's certificate must include its own address.
+    package var checksClientAddress = false
+    /// A DNS domain for which the certificates of servers can be valid instead of their own name; empty for none.
+    package var discoveryDomain = ""
+
+    package init(clientAuthorities: TrustedAuthorities?, serverAuthorities: TrustedAuthorities?) {
+        self.clientAuthorities = clientAuthorities
+        self.serverAuthorities = serverAuthorities
+    }
+
+    /// The subjects of the client authorities in DER, for the message `CertificateRequest`. As in Go, the list is empty
+    /// for the authorities of the system.
+    package var authorityNames: [Bytes] {
+        guard let clientAuthorities, !clientAuthorities.areFromSystem else { return [] }
+        return clientAuthorities.pool.certificates.map { Bytes($0.subject.encoding) }
+    }
+
+    /// Returns the identity of a party, or the reason for its rejection. The identity is empty if the policy has no
+    /// authorities for the party. The caller must verify that the party has the leaf's private key.
+    ///
+    /// - Parameter chain: The presented certificates in DER, the leaf first.
+    package func verify(
+        _ chain: [Bytes], of party: Party, unixSeconds: Int64
+    ) -> Result<CertificateIdentity, CertificateRejection> {
+        Result { () throws(CertificateRejection) in
+            switch party {
+            case .client(let address): try verifyClient(chain, address: address, unixSeconds: unixSeconds)
+            case .server(let host): try verifyServer(chain, host: host, unixSeconds: unixSeconds)
+            }
+        }
+    }
+
+    private func verifyClient(
+        _ chain: [Bytes], address: String?, unixSeconds: Int64
+    ) throws(CertificateRejection) -> CertificateIdentity {
+        guard let clientAuthorities else { return CertificateIdentity() }
+        let (leaf, others) = try Self.parse(chain)
+        var search = PathSearch(
+            authorities: clientAuthorities, intermediates: others, purpose: .clientAuthentication,
+            unixSeconds: unixSeconds)
+        try search.run(from: leaf)
+        try checkRestrictions(leaf, others)
+        let hosts = checksClientAddress ? try Self.hostsToResolve(leaf.extensions.names, address: address) : []
+        return CertificateIdentity(commonName: leaf.subject.commonName, hostsToResolve: hosts)
+    }
+
+    private func verifyServer(
+        _ chain: [Bytes], host: String?, unixSeconds: Int64
+    ) throws(CertificateRejection) -> CertificateIdentity {
+        let (leaf, others) = try Self.parse(chain)
+        guard let serverAuthorities else { return CertificateIdentity() }
+        let names = leaf.extensions.names
+        if let host, !names.includes(host), !names.includes(discoveryDomain) { throw names.mismatch(host) }
+        var search = PathSearch(
+            authorities: serverAuthorities, intermediates: others, purpose: .serverAuthentication,
+            unixSeconds: unixSeconds)
+        try search.run(from: leaf)
+        try checkRestrictions(leaf, others)
+        return CertificateIdentity(commonName: leaf.subject.commonName)
+    }
+
+    /// Parses all presented certificates. A malformed one is rejected even if no path needs it.
+    private static func parse(
+        _ chain: [Bytes]
+    ) throws(CertificateRejection) -> (leaf: Certificate, others: ArraySlice<Certificate>) {
+        let certificates: [Certificate]
+        do {
+            certificates = try chain.map(Certificate.init)
+        } catch {
+            throw .malformed(error)
+        }
+        guard let leaf = certificates.first else { throw .noCertificate }
+        guard certificates.allSatisfy({ $0.publicKey.rsaBitCount ?? 0 <= maxRSABitCount }) else { throw .keyTooLarge }
+        if case .unsupported = leaf.publicKey { throw .unsupportedKey }
+        // Go rejects the signature of such a key later in the handshake, but OpenSSL would accept it.
+        if let bitCount = leaf.publicKey.rsaBitCount, bitCount < minRSABitCount { throw .unsupportedKey }
+        return (leaf, certificates.dropFirst())
+    }
+
+    /// Checks the allowed names and the revocation list, which applies to all presented certificates.
+    private func checkRestrictions(_ leaf: Certificate, _ others: ArraySlice<Certificate>) throws(CertificateRejection)
+    {
+        guard allowedCommonNames.isEmpty || allowedCommonNames.contains(leaf.subject.commonName),
+            allowedHosts.isEmpty || allowedHosts.contains(where: leaf.extensions.names.includes)
+        else { throw .notAllowed }
+        switch revocations {
+        case .unusable(let reason): throw .unusableRevocationList(reason: reason)
+        case .list(let list):
+            if let revoked = ([leaf] + others).first(where: list.contains) {
+                throw .revoked(serial: Bytes(revoked.serial))
+            }
+        }
+    }
+
+    /// Checks a client's address as far as this is possible without lookups (etcd v3.6 `checkCertSAN`). A certificate
+    /// without host names and addresses is valid everywhere.
+    private static func hostsToResolve(
+        _ names: AlternativeNames, address: String?
+    ) throws(CertificateRejection) -> [String] {
+        guard let address else { return [] }
+        if !names.addresses.isEmpty {
+            if names.includes(address) { return [] }
+            if names.hosts.isEmpty { throw names.mismatch(address) }
+        }
+        return names.hosts.map { String(decoding: $0, as: UTF8.self) }
+    }
+}

@@ -1,0 +1,117 @@
+internal import Primitives
+
+/// A depth-first search for a valid path from a leaf to a trusted authority, with the rules of Go 1.26
+/// (`crypto/x509/verify.go`). The order of the presented certificates is irrelevant, and unused ones are ignored.
+struct PathSearch {
+    /// Go's limit on the examined issuers. It bounds the signature checks and the depth of the recursion.
+    private static let maxIssuerCount = 100
+    /// The limit on comparisons of a name with a constraint, which Go had until 1.25.
+    private static let maxComparisonCount = 250_000
+
+    private let authorities: TrustedAuthorities
+    private let intermediates: CertificatePool
+    /// The extended key usage that all certificates of the path must permit.
+    private let purpose: ObjectID
+    private let unixSeconds: Int64
+    private var issuerCount = 0
+    private var comparisonCount = 0
+    /// The reason why the first complete path is invalid.
+    private var pathRejection: CertificateRejection?
+    /// The reason why the first issuer with a valid signature is unusable.
+    private var issuerRejection: CertificateRejection?
+    /// The reason why the first certificate with the issuer's name is not the issuer.
+    private var hint: String?
+
+    init(authorities: TrustedAuthorities, intermediates: ArraySlice<Certificate>, purpose: ObjectID, unixSeconds: Int64)
+    {
+        self.authorities = authorities
+        self.intermediates = CertificatePool(intermediates)
+        self.purpose = purpose
+        self.unixSeconds = unixSeconds
+    }
+
+    /// Checks that a leaf has a valid path. A leaf that is itself trusted needs no issuer.
+    mutating func run(from leaf: Certificate) throws(CertificateRejection) {
+        try leaf.checkUsable(unixSeconds: unixSeconds)
+        if authorities.pool.contains(leaf) { return try check([leaf]) }
+        if complete([leaf], last: leaf) { return }
+        if let pathRejection { throw pathRejection }
+        if issuerCount > Self.maxIssuerCount { throw .tooManySignatures }
+        throw issuerRejection ?? .unknownAuthority(hint: hint)
+    }
+
+    /// Tries all issuers of the last certificate, trusted ones first. Returns true if one leads to a valid path.
+    private mutating func complete(_ path: [Certificate], last: Certificate) -> Bool {
+        let candidates =
+            authorities.pool.possibleIssuers(of: last).map { (index: $0, isTrusted: true) }
+            + intermediates.possibleIssuers(of: last).map { (index: $0, isTrusted: false) }
+        for (index, isTrusted) in candidates {
+            issuerCount += 1
+            if issuerCount > Self.maxIssuerCount { return false }
+            let issuer = (isTrusted ? authorities.pool : intermediates).certificates[index]
+            if issuer.isRepeated(in: path) { continue }
+            let key = { [authorities] in isTrusted ? authorities.keys[index] : ImportedKey(issuer.publicKey) }
+            if let reason = Self.signatureFailure(of: last, by: issuer, key: key) {
+                let name = issuer.subject.commonName[...].printable
+                hint = hint ?? "\"\(reason)\" while trying to verify candidate authority certificate \"\(name)\""
+                continue
+            }
+            do {
+                try check(issuer, isTrusted: isTrusted, intermediateCount: path.count - 1)
+            } catch {
+                issuerRejection = issuerRejection ?? error
+                continue
+            }
+            if isTrusted ? accept(path + [issuer]) : complete(path + [issuer], last: issuer) { return true }
+        }
+        return false
+    }
+
+    /// Returns the reason if `issuer` has not signed a certificate, or may not sign it.
+    private static func signatureFailure(
+        of child: Certificate, by issuer: Certificate, key: () -> ImportedKey?
+    ) -> String? {
+        guard issuer.canSignCertificates else {
+            return "x509: invalid signature: parent certificate cannot sign this kind of certificate"
+        }
+        switch child.signatureAlgorithm {
+        case .insecure(let name): return "x509: cannot verify signature: insecure algorithm \(name)"
+        case .unsupported: return "x509: cannot verify signature: algorithm unimplemented"
+        case let algorithm:
+            guard let key = key() else { return "x509: cannot verify signature: insecure or unsupported key" }
+            return key.isValid(child.signature, of: child.signedBytes, algorithm) ? nil : "x509: invalid signature"
+        }
+    }
+
+    /// Checks an issuer. Unlike in RFC 5280, self-issued certificates count for the path length.
+    private func check(_ issuer: Certificate, isTrusted: Bool, intermediateCount: Int) throws(CertificateRejection) {
+        try issuer.checkUsable(unixSeconds: unixSeconds)
+        guard isTrusted || issuer.extensions.isAuthority == true else { throw .notAnAuthority }
+        guard intermediateCount <= issuer.extensions.maxPathLength else { throw .pathTooLong }
+    }
+
+    /// Returns true if a complete path is valid, and records the reason otherwise.
+    private mutating func accept(_ path: [Certificate]) -> Bool {
+        do {
+            try check(path)
+            return true
+        } catch {
+            pathRejection = pathRejection ?? error
+            return false
+        }
+    }
+
+    /// Checks the restrictions that authorities impose on all certificates below them.
+    private mutating func check(_ path: [Certificate]) throws(CertificateRejection) {
+        guard path.allSatisfy({ $0.extensions.permits(purpose) }) else { throw .incompatibleKeyUsage }
+        guard PolicyExtensions.areSatisfied(by: path) else { throw .invalidPolicies }
+        for (index, authority) in path.enumerated() {
+            guard let constraints = authority.extensions.nameConstraints else { continue }
+            for certificate in path[..<index] {
+                comparisonCount += constraints.count * certificate.extensions.names.count
+                guard comparisonCount <= Self.maxComparisonCount else { throw .tooManyConstraints }
+                try constraints.check(certificate.extensions.names)
+            }
+        }
+    }
+}

@@ -1,0 +1,43 @@
+package import Primitives
+
+/// The serial numbers in a certificate revocation list (RFC 5280, 5.1).
+///
+/// etcd ignores the issuer, the signature and the dates (etcd v3.6 `client/pkg/transport/listener_tls.go`, `checkCRL`).
+package struct RevocationList: Equatable, Sendable {
+    /// Absolute values without leading zeros.
+    private var serials: Set<ByteSlice> = []
+
+    /// Creates an empty list.
+    package init() {}
+
+    /// Parses a list of version 1 or 2 in DER or PEM; nil if it is malformed.
+    package init?(file: Bytes) {
+        let block = file.first == DERTag.sequence.rawValue ? nil : PEM.blocks(in: file).first { $0.label == "X509 CRL" }
+        var reader = DERReader((block?.contents ?? file)[...])
+        guard var outer = reader.nested(), var fields = outer.nested(), !fields.isAt(.integer) || fields.integer() == 1,
+            let algorithm = fields.contents(.sequence), outer.contents(.sequence) == algorithm, outer.bits() != nil,
+            DistinguishedName(&fields) != nil, CalendarTime.read(&fields) != nil
+        else { return nil }
+        if fields.isAt(.utcTime) || fields.isAt(.generalizedTime) {
+            guard CalendarTime.read(&fields) != nil else { return nil }
+        }
+        guard let entries = fields.isAt(.sequence) ? fields.list(.sequence, Self.entry) : [],
+            fields.skipOptional(.constructed(0))
+        else { return nil }
+        serials = Set(entries)
+    }
+
+    /// Returns true if the list has the serial number of a certificate.
+    func contains(_ certificate: Certificate) -> Bool { serials.contains(certificate.serial) }
+
+    private static func entry(_ reader: inout DERReader) -> ByteSlice? {
+        guard var fields = reader.nested(), var serial = fields.integerBytes(), CalendarTime.read(&fields) != nil,
+            fields.skipOptional(.sequence)
+        else { return nil }
+        if serial.isNegativeInteger, let lowest = serial.lastIndex(where: { $0 != 0 }) {
+            // Negation in two's complement: the carry ends at the lowest byte that is not zero.
+            serial = serial[..<lowest].map { ~$0 } + [0 &- serial[lowest]] + serial[(lowest + 1)...]
+        }
+        return serial.drop { $0 == 0 }
+    }
+}
