@@ -1,0 +1,149 @@
+import HTTP2Filter
+import Primitives
+import Testing
+
+/// The output of the backends, its flow control, and the end of a connection.
+@Suite struct ResponseTests {
+    private let status: Fields = [(":status", "200")]
+    private let head = [":status: 200", "content-type: application/grpc"]
+
+    @Test(arguments: [1, 2, 8, 9, 10, 1500, 1 << 20]) func outputMayArriveInAnyChunks(chunkByteCount: Int) {
+        let harness = Harness()
+        harness.connect(.grpc, stream: 7, ends: true)
+        let (encoded, trailers) = (block(status), [("grpc-status", "0")])
+        harness.forward(
+            from: .grpc, chunkByteCount: chunkByteCount, Frame(.headers, stream: 1, Bytes(encoded[..<3])),
+            Frame(.continuation, .endHeaders, stream: 1, Bytes(encoded[3...])), .windowUpdate(1, 9),
+            .data(1, message(3000)), .headers(1, trailers, ends: true))
+        // The first block of a connection sets the size of the table to 0.
+        let first = Frame(.headers, .endHeaders, stream: 7, [0x20] + encoded)
+        #expect(
+            harness.takeOutput() == [
+                first, .windowUpdate(7, 9), .data(7, message(3000)), .headers(7, trailers, ends: true),
+            ])
+        #expect((harness.lentByteCount > 0) == (chunkByteCount >= 1500))
+        #expect(harness.filter.usedByteCount == 0)
+    }
+
+    @Test func firstBlockOfACallReceivesTheHead() throws {
+        let harness = Harness()
+        harness.connect(.grpc, stream: 1, ends: true)
+        harness.send(.headers(3, call(), ends: true), .headers(5, call(), ends: true))
+        let trailers: Fields = [("grpc-status", "0")]
+        harness.forward(
+            from: .grpc, Frame(.headers, .endHeaders, stream: 1, [0x20]), .headers(1, trailers, ends: true),
+            .headers(3, trailers, ends: true), .headers(5, status + trailers, ends: true))
+        #expect(
+            try decodeBlocks(harness.takeOutput()) == [
+                head, lines(trailers), head + lines(trailers), lines(status + trailers),
+            ])
+    }
+
+    @Test func earlyResponseStopsACall() {
+        let harness = Harness()
+        harness.connect(.grpc, stream: 3)
+        harness.forward(from: .grpc, .data(1, [], ends: true), .reset(1, .noError))
+        #expect(harness.takeOutput() == [.data(3, [], ends: true), .reset(3, .noError)])
+        #expect(harness.takeInput(.grpc).isEmpty)
+    }
+
+    @Test func earlyResponseDiscardsTheRestOfAPlainRequest() {
+        let harness = Harness()
+        harness.connect(.http, stream: 3)
+        harness.forward(from: .http, .data(1, [], ends: true), .reset(1, .noError))
+        harness.send(.data(3, [1], ends: true))
+        #expect(harness.takeOutput() == [.data(3, [], ends: true), .windowUpdate(3, 1 << 30)])
+        #expect(harness.takeInput(.http) == [.reset(1, .noError)] && harness.filter.usedByteCount == 0)
+    }
+
+    @Test func outputOfAResetStreamIsDroppedWithoutUsingTheWindow() {
+        let harness = Harness()
+        harness.connect(.grpc, stream: 1)
+        harness.send(.reset(1, .cancel))
+        harness.forward(from: .grpc, .headers(1, status), .data(1, Bytes(repeating: 0, count: 65_535)))
+        harness.filter.grantOutput()
+        #expect(harness.takeInput(.grpc) == [.reset(1, .cancel), .windowUpdate(0, 65_535)])
+        #expect(harness.takeOutput().isEmpty && harness.filter.usedByteCount == 0)
+    }
+
+    @Test func grantsAreLimitedByTheChunkAndByTheClient() {
+        let harness = Harness { $0.outputChunkByteCount = 1000 }
+        harness.connect(.grpc, stream: 1)
+        harness.forward(from: .grpc, .data(1, Bytes(repeating: 0, count: 65_535)))
+        #expect(!harness.filter.canGrantOutput)
+        harness.send(.windowUpdate(0, 300))
+        #expect(harness.filter.canGrantOutput)
+        harness.filter.grantOutput()
+        harness.send(.windowUpdate(0, 1 << 20))
+        harness.filter.grantOutput()
+        #expect(harness.takeInput(.grpc) == [.windowUpdate(0, 300), .windowUpdate(0, 700)])
+        #expect(!harness.filter.canGrantOutput)
+    }
+
+    @Test func twoBackendsShareTheWindowOfTheClient() {
+        let harness = Harness()
+        harness.connect(.grpc, stream: 1, ends: true)
+        harness.connect(.http, stream: 3, ends: true)
+        harness.forward(from: .http, .headers(1, status), .data(1, Bytes(repeating: 0, count: 65_533)))
+        _ = harness.takeOutput()
+        harness.forward(from: .grpc, .data(1, [1, 2, 3, 4]), .headers(1, status, ends: true))
+        harness.forward(from: .http, .data(1, [5, 6], ends: true))
+        #expect(harness.takeOutput() == [.data(1, [1, 2])] && harness.filter.heldByteCount > 0)
+        harness.send(.windowUpdate(0, 3))
+        #expect(harness.takeOutput() == [.data(1, [3, 4]), .headers(1, status, ends: true), .data(3, [5])])
+        harness.send(.windowUpdate(0, 1))
+        #expect(harness.takeOutput() == [.data(3, [6], ends: true)] && harness.filter.usedByteCount == 0)
+    }
+
+    @Test(arguments: [false, true]) func drainCompletesTheAcceptedStreams(confirms: Bool) throws {
+        let harness = Harness { $0.maxSilentCallCount = 0 }
+        harness.filter.beginDrain(now: 0)
+        let announcement = harness.takeOutput()
+        #expect(announcement.first == .goAway(HTTP2.maxNumber, .noError) && harness.filter.deadline == second)
+        harness.connect(.grpc, stream: 1, ends: true)
+        harness.send(.headers(3, call()))
+        let ping = try #require(announcement.last)
+        if confirms {
+            harness.send(Frame(.ping, .acknowledgement, ping.payload))
+        } else {
+            harness.filter.tick(now: second)
+        }
+        #expect(harness.takeOutput() == [.reset(3, .refusedStream), .goAway(3, .noError)])
+        harness.send(.headers(5, call(), ends: true))
+        #expect(harness.context.grpcInput.isEmpty && !harness.filter.isClosed)
+        harness.forward(from: .grpc, .headers(1, status, ends: true))
+        #expect(harness.filter.isClosed && harness.takeOutput().map(\.header.kind) == [.headers])
+    }
+
+    @Test func drainClosesAConnectionInItsHandshake() {
+        let harness = Harness(shakesHands: false)
+        harness.filter.beginDrain(now: 0)
+        #expect(harness.filter.isClosed && harness.takeOutput().last == .goAway(0, .noError))
+    }
+
+    @Test func streamsOfAClosedConnectionAreResetInBatches() {
+        let harness = Harness { ($0.batchStreamCount, $0.maxSilentCallCount) = (2, 3) }
+        for id: UInt32 in [1, 3, 5, 7] { harness.send(.headers(id, call())) }
+        harness.context.grpcInput = []
+        harness.filter.close()
+        // The deferred call counts, too.
+        #expect(!harness.filter.resetStreams())
+        #expect(harness.takeInput(.grpc) == [.reset(5, .cancel)])
+        #expect(harness.filter.resetStreams())
+        #expect(harness.takeInput(.grpc) == [.reset(3, .cancel), .reset(1, .cancel)] && harness.takeOutput().isEmpty)
+        #expect(harness.filter.usedByteCount == 0 && harness.context.silentCallCount == 0)
+    }
+
+    @Test(arguments: Backend.allCases) func closedBackendIsReplaced(backend: Backend) throws {
+        let harness = Harness()
+        harness.connect(backend, stream: 1)
+        harness.send(.settings((.initialWindowSize, 1)))
+        harness.filter.backendClosed(backend)
+        #expect(harness.takeOutput() == [.reset(1, .internalError), .acknowledgement])
+        #expect(harness.filter.usedByteCount == 0 && harness.context.silentCallCount == 0)
+        harness.send(.headers(3, backend == .grpc ? call() : plainRequest()))
+        #expect(harness.context[input: backend].starts(with: HTTP2.preface))
+        let input = harness.takeInput(backend)
+        #expect(try decodeBlocks(input).count == 1 && input.last?.header.stream == 1)
+    }
+}
