@@ -1,0 +1,266 @@
+internal import CPlatform
+internal import Certificates
+internal import Glibc
+internal import Primitives
+internal import X509
+
+/// The state of an acceptor's thread.
+///
+/// ```
+///            first byte                  certificate with host names
+///   silent ─────────────> handshaking ────────────────────────────> resolving
+///      │                       │                                        │
+///      └───── no TLS ──────────┴────────> sniffing <────────────────────┘
+///                                            │ first bytes
+///                                            v
+///                                      ConnectionSink
+/// ```
+final class AcceptorLoop {
+    /// A connection that no server has taken yet.
+    private final class Arrival {
+        enum State {
+            case silent, handshaking, resolving, sniffing
+            /// The connection is closed, or a server has taken it.
+            case ended
+        }
+
+        let number: UInt64
+        let connection: Connection
+        let services: PortServices
+        var state = State.silent
+        var isQueued = false
+        var timer: Poller.Timer?
+
+        init(number: UInt64, _ connection: Connection, _ services: PortServices) {
+            self.number = number
+            self.connection = connection
+            self.services = services
+        }
+    }
+
+    /// The content type of a TLS record with a handshake (RFC 8446, section 5.1).
+    private static let handshakeRecord: UInt8 = 0x16
+    /// Number of connections that a listener accepts before other work has its turn.
+    private static let acceptBatchCount = 64
+    /// Pause in nanoseconds of a listener after the system has run out of descriptors or memory.
+    private static let retryNanoseconds: UInt64 = 50_000_000
+    /// The response of Go's HTTP server to an unreadable request.
+    private static let badRequest = Bytes(
+        text:
+            "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n400 Bad Request"
+    )
+
+    private let settings: AcceptorSettings
+    private let budget: DescriptorBudget
+    private let poller: Poller
+    private var arrivals = ArrivalOrder<Arrival>()
+    private var handshakes = ArrivalOrder<Arrival>()
+    /// Connections that wait for the next step of their handshakes, which can take tens of milliseconds.
+    private var queue = FairQueue<Arrival>()
+    private var nextNumber: UInt64 = 0
+    private var nextServer = 0
+    private var isStopped = false
+
+    init(settings: AcceptorSettings, budget: DescriptorBudget, poller: Poller) {
+        self.settings = settings
+        self.budget = budget
+        self.poller = poller
+    }
+
+    func start(_ listeners: [Acceptor.Listener]) {
+        for listener in listeners { observe(listener) }
+        let contexts = listeners.compactMap(\.services.tls).filter(\.store.requiresClientCertificate)
+        for (index, context) in contexts.enumerated() where !contexts[..<index].contains(where: { $0 === context }) {
+            context.watchFiles(on: poller)
+        }
+    }
+
+    func stop() {
+        isStopped = true
+        while let arrival = arrivals.oldest { drop(arrival) }
+    }
+
+    // MARK: Listeners
+
+    private func observe(_ listener: Acceptor.Listener) {
+        if poller.observe(listener.descriptor, watchesOutput: false, { [self] _ in accept(listener) }) { return }
+        later { $0.observe(listener) }
+    }
+
+    private func later(_ action: @escaping (AcceptorLoop) -> Void) {
+        poller.schedule(at: Poller.time() + Self.retryNanoseconds) { [self] isDue in if isDue { action(self) } }
+    }
+
+    private func accept(_ listener: Acceptor.Listener) {
+        for _ in 0..<Self.acceptBatchCount where !isStopped {
+            let descriptor = martlet_accept(listener.descriptor)
+            if descriptor >= 0 {
+                admit(descriptor, listener.services)
+            } else if errno == EAGAIN {
+                return
+            } else if [EMFILE, ENFILE, ENOBUFS, ENOMEM].contains(errno) {
+                poller.forget(listener.descriptor)
+                return later { $0.observe(listener) }
+            }
+        }
+        // A new observation reports the remaining connections in the next poll.
+        poller.forget(listener.descriptor)
+        if !isStopped { observe(listener) }
+    }
+
+    private func admit(_ accepted: Int32, _ services: PortServices) {
+        var descriptor = accepted
+        if !budget.admit(accepted) {
+            // The oldest connection that has not sent a request yields its descriptor.
+            defer { _ = close(accepted) }
+            guard let oldest = arrivals.oldest else { return }
+            drop(oldest)
+            descriptor = fcntl(accepted, F_DUPFD_CLOEXEC, 0)
+            guard descriptor >= 0 else { return }
+            guard budget.admit(descriptor) else { return _ = close(descriptor) }
+        }
+        let arrival = Arrival(number: nextNumber, Connection(descriptor, budget: budget), services)
+        nextNumber += 1
+        guard arrival.connection.attach(to: poller, { [self] in advance(arrival) }) else { return }
+        arrivals.append(arrival, number: arrival.number)
+        arrival.timer = poller.schedule(at: Poller.time() + settings.handshakeTimeoutNanoseconds) { [self] _ in
+            drop(arrival)
+        }
+    }
+
+    // MARK: Connections
+
+    private func advance(_ arrival: Arrival) {
+        switch arrival.state {
+        case .silent: readFirstByte(arrival)
+        case .handshaking: enqueue(arrival)
+        case .sniffing: sniff(arrival)
+        case .resolving, .ended: break
+        }
+    }
+
+    private func readFirstByte(_ arrival: Arrival) {
+        var first: UInt8 = 0
+        switch unsafe withUnsafeMutableBytes(
+            of: &first, { unsafe arrival.connection.socket.read(into: $0, keepsInput: true) })
+        {
+        case .wouldBlock: break
+        case .bytes where first == Self.handshakeRecord && arrival.services.tls != nil:
+            arrival.state = .handshaking
+            enqueue(arrival)
+        case .bytes where first != Self.handshakeRecord && arrival.services.acceptsPlain:
+            arrival.state = .sniffing
+            sniff(arrival)
+        case .bytes:
+            let reason = "tls: first record does not look like a TLS handshake"
+            arrival.services.tls?.store.reportRejection(arrival.connection.origin.address, reason)
+            reject(arrival)
+        case .end, .failed: drop(arrival)
+        }
+    }
+
+    /// Handshakes in progress precede new ones of the same network, so that a crowd of clients does not exceed `maxHandshakeCount`.
+    private func enqueue(_ arrival: Arrival) {
+        guard !exchange(&arrival.isQueued, with: true) else { return }
+        if queue.isEmpty { poller.enqueue { [self] in takeTurn() } }
+        queue.append(arrival, from: arrival.connection.origin.network, isUrgent: arrival.connection.tls != nil)
+    }
+
+    private func takeTurn() {
+        guard let arrival = queue.next() else { return }
+        if !queue.isEmpty { poller.enqueue { [self] in takeTurn() } }
+        arrival.isQueued = false
+        guard arrival.state == .handshaking, let context = arrival.services.tls else { return }
+        let connection = arrival.connection
+        if connection.tls == nil {
+            // After a long wait, many clients have given up.
+            guard !connection.hasHungUp else { return drop(arrival) }
+            if handshakes.count >= settings.maxHandshakeCount, let oldest = handshakes.oldest { drop(oldest) }
+            handshakes.append(arrival, number: arrival.number)
+            connection.tls = TLSSession(
+                context, socket: connection.socket, party: .client(address: connection.origin.host))
+        }
+        continueHandshake(arrival)
+    }
+
+    private func continueHandshake(_ arrival: Arrival) {
+        let connection = arrival.connection
+        switch connection.tls?.continueHandshake() {
+        case .inProgress?: if connection.mayHaveInput { enqueue(arrival) }
+        case .complete(let identity)?:
+            handshakes.remove(number: arrival.number)
+            (connection.origin.isSecure, connection.origin.commonName) = (true, identity?.commonName)
+            guard let hosts = identity?.hostsToResolve, !hosts.isEmpty, let host = connection.origin.host else {
+                return verified(arrival, rejection: nil)
+            }
+            // The lookups follow the proof of the key, so that a stranger cannot cause them with a member's certificate.
+            arrival.state = .resolving
+            nonisolated(unsafe) let finish = { [self] (reason: String?) in verified(arrival, rejection: reason) }
+            ClientAddress.check(address: host, hosts: hosts) { [poller] reason in
+                poller.enqueue { unsafe finish(reason) }
+            }
+        case .failed(.tls(let reason))?: verified(arrival, rejection: reason)
+        case .failed?, nil: drop(arrival)
+        }
+    }
+
+    private func advanceLater(_ arrival: Arrival) { poller.enqueue { [self] in advance(arrival) } }
+
+    private func verified(_ arrival: Arrival, rejection: String?) {
+        guard arrival.state != .ended else { return }
+        if let rejection {
+            arrival.services.tls?.store.reportRejection(arrival.connection.origin.address, rejection)
+            return reject(arrival)
+        }
+        arrival.state = .sniffing
+        sniff(arrival)
+    }
+
+    private func sniff(_ arrival: Arrival) {
+        let connection = arrival.connection
+        connection.flush()
+        var prefix = exchange(&connection.prefix, with: [])
+        let buffer = unsafe UnsafeMutableBufferPointer(
+            rebasing: poller.readBuffer[..<ConnectionProtocol.maxPrefixByteCount])
+        switch unsafe connection.read(into: buffer) {
+        case .bytes(let count): unsafe prefix += buffer[..<count]
+        case .wouldBlock: break
+        case .end, .failed: return drop(arrival)
+        }
+        let (speaks, hasMore) = (ConnectionProtocol(prefix: prefix), connection.mayHaveInput)
+        connection.prefix = prefix
+        guard let speaks else { return hasMore ? advanceLater(arrival) : () }
+        guard let server = server(for: speaks, arrival.services) else {
+            if speaks == .http1 { connection.write(Self.badRequest) }
+            return reject(arrival)
+        }
+        end(arrival)
+        connection.detach()
+        server.take(connection, speaking: speaks)
+    }
+
+    private func server(for speaks: ConnectionProtocol, _ services: PortServices) -> (any ConnectionSink)? {
+        guard speaks == .http2, !services.grpc.isEmpty else { return speaks == .unknown ? nil : services.http }
+        nextServer += 1
+        return services.grpc[nextServer % services.grpc.count]
+    }
+
+    /// Closes a connection so that its last output arrives. With unread input, the system would reset the connection instead.
+    private func reject(_ arrival: Arrival) {
+        _ = unsafe arrival.connection.socket.read(into: UnsafeMutableRawBufferPointer(poller.readBuffer))
+        drop(arrival)
+    }
+
+    private func drop(_ arrival: Arrival) {
+        guard arrival.state != .ended else { return }
+        end(arrival)
+        arrival.connection.close()
+    }
+
+    private func end(_ arrival: Arrival) {
+        arrival.state = .ended
+        arrivals.remove(number: arrival.number)
+        handshakes.remove(number: arrival.number)
+        if let timer = arrival.timer { poller.cancel(timer) }
+    }
+}

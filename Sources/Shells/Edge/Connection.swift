@@ -1,0 +1,151 @@
+internal import CPlatform
+internal import Glibc
+package import Primitives
+
+/// A connection with or without TLS. Reads and writes never block.
+///
+/// An `Acceptor` or a `Dialer` establishes the connection on its own thread, and passes it to its owner. The owner attaches it to a
+/// poller, and must close it.
+///
+/// `@unchecked Sendable`: one thread at a time owns the connection.
+package final class Connection: @unchecked Sendable {
+    /// The result of a read.
+    package enum Input {
+        /// This number of bytes, which is not 0.
+        case bytes(Int)
+        case wouldBlock
+        /// The other side sends no more.
+        case end
+        case failed(NetworkError)
+    }
+
+    package internal(set) var origin: ConnectionOrigin
+    let socket: Socket
+    var tls: TLSSession?
+    /// Input that the acceptor has read to find the protocol.
+    var prefix: Bytes = []
+    /// The budget in which the connection counts; nil for an outgoing connection.
+    private let budget: DescriptorBudget?
+    private var poller: Poller?
+    private var isOutputClosing = false
+    package private(set) var isClosed = false
+
+    init(_ descriptor: Int32, origin: ConnectionOrigin? = nil, budget: DescriptorBudget? = nil) {
+        socket = Socket(descriptor)
+        self.origin = origin ?? ConnectionOrigin(SocketName(of: descriptor, isRemote: true))
+        self.budget = budget
+    }
+
+    deinit {
+        close()
+    }
+
+    /// Creates two connections with each other in memory. Returns nil if no descriptors are available.
+    ///
+    /// - Parameter client: The connection whose requests the pair forwards. The pair has its origin and counts in its budget.
+    package static func pair(for client: Connection? = nil) -> (Connection, Connection)? {
+        var descriptors: [Int32] = [-1, -1]
+        guard unsafe socketpair(AF_UNIX, SocketOptions.type, 0, &descriptors) == 0 else { return nil }
+        let ends = descriptors.compactMap { descriptor -> Connection? in
+            guard client?.budget?.admit(descriptor) != false else {
+                _ = Glibc.close(descriptor)
+                return nil
+            }
+            return Connection(descriptor, origin: client?.origin, budget: client?.budget)
+        }
+        return ends.count == 2 ? (ends[0], ends[1]) : nil
+    }
+
+    // MARK: Events
+
+    /// Calls `observer` in a poll whenever the connection may have input or accept output. It is also called once at the start.
+    /// Returns false if the system has no memory for this.
+    package func attach(to poller: Poller, _ observer: @escaping () -> Void) -> Bool {
+        assertAlways(self.poller == nil && !isClosed, "a connection has one poller")
+        let isObserved = poller.observe(socket.descriptor, watchesOutput: true) { [self] readiness in
+            socket.update(readiness)
+            observer()
+        }
+        if isObserved { self.poller = poller }
+        return isObserved
+    }
+
+    /// Ends the notifications, so that another thread can take the connection.
+    func detach() {
+        poller.take()?.forget(socket.descriptor)
+    }
+
+    // MARK: Input
+
+    /// Whether a read may return something. If this is true, the observer is not called for that input.
+    package var mayHaveInput: Bool {
+        !isClosed && (!prefix.isEmpty || socket.mayHaveInput || tls?.mayHaveInput == true)
+    }
+
+    /// Whether the other side has ended its output or the connection has failed. Input may be left.
+    package var hasHungUp: Bool { socket.hasHungUp }
+
+    package func read(into buffer: UnsafeMutableBufferPointer<UInt8>) -> Input {
+        guard !isClosed else { return .end }
+        let target = UnsafeMutableRawBufferPointer(buffer)
+        guard !prefix.isEmpty else { return unsafe tls?.read(into: target) ?? socket.read(into: target) }
+        let count = min(prefix.count, target.count)
+        unsafe target.copyBytes(from: prefix[..<count])
+        prefix = Bytes(prefix[count...])
+        return .bytes(count)
+    }
+
+    // MARK: Output
+
+    /// Size in bytes of the output that the system has not accepted. The owner must limit it.
+    package var unsentByteCount: Int { socket.unsentByteCount }
+
+    /// Size in bytes of the output that the other side has not acknowledged, including that in the system's buffer.
+    package var undeliveredByteCount: Int {
+        isClosed ? 0 : unsentByteCount + Int(max(0, martlet_unacknowledged_count(socket.descriptor)))
+    }
+
+    /// The error of a write; nil if there was none. Later output is dropped.
+    package var writeFailure: NetworkError? { socket.writeFailure ?? tls?.writeFailure }
+
+    /// Sends parts, or copies them as far as the system does not accept them.
+    package func write(_ parts: [UnsafeRawBufferPointer]) {
+        guard !isClosed, !isOutputClosing else { return }
+        if let tls { unsafe tls.write(parts) } else { unsafe socket.write(parts) }
+    }
+
+    package func write(_ bytes: UnsafeRawBufferPointer) {
+        guard !isClosed, !isOutputClosing, unsafe !bytes.isEmpty else { return }
+        if let tls { unsafe tls.write(bytes) } else { unsafe socket.write(bytes) }
+    }
+
+    package func write(_ bytes: Bytes) { unsafe bytes.withUnsafeBytes { unsafe write($0) } }
+
+    /// Sends as much of the unsent output as the system accepts.
+    package func flush() {
+        guard !isClosed, unsentByteCount > 0 else { return }
+        socket.flush()
+        if isOutputClosing, unsentByteCount == 0 { _ = shutdown(socket.descriptor, Int32(SHUT_WR)) }
+    }
+
+    /// Ends the output after its unsent part. Input can still arrive.
+    package func closeOutput() {
+        guard !isClosed, !exchange(&isOutputClosing, with: true) else { return }
+        tls?.notifyOfClose()
+        if unsentByteCount == 0 { _ = shutdown(socket.descriptor, Int32(SHUT_WR)) } else { flush() }
+    }
+
+    /// Closes the connection, and drops its unsent output. Like Go, it does not wait for the other side. Repeated calls have no
+    /// effect.
+    package func close() {
+        guard !exchange(&isClosed, with: true) else { return }
+        if let tls = tls.take() {
+            if !socket.hasHungUp { tls.notifyOfClose() }
+            socket.flush()
+            tls.end()
+        }
+        detach()
+        _ = Glibc.close(socket.descriptor)
+        budget?.release()
+    }
+}

@@ -1,0 +1,60 @@
+internal import Glibc
+internal import Synchronization
+
+/// The file descriptors that the connections of one kind may use, so that no kind excludes the others or the member's files.
+///
+/// The system always assigns the lowest free descriptor. A descriptor's number therefore shows how many are in use.
+///
+/// ```
+/// 0                                          limit - reserve                    limit
+/// | clients ─────────────────────────────────────>|                               |
+/// | peers, at most half of the limit ────────────────────────>|                   |
+/// | probes, at most an eighth ────────────────────────────────────>|              |
+/// | files and outgoing connections ──────────────────────────────────────────────>|
+/// ```
+package final class DescriptorBudget: Sendable {
+    /// The users of a port.
+    package enum Kind: Sendable {
+        case clients, peers, probes
+    }
+
+    /// The reserve of etcd (etcd v3.6 `server/embed/etcd.go`). With a high limit, it is a sixteenth.
+    private static let minReserve: Int32 = 150
+
+    /// The lowest descriptor that the connections may not use.
+    let maxDescriptor: Int32
+    let maxCount: Int
+    private let count = Atomic(0)
+
+    /// - Parameter limit: The limit of open files; nil for that of the process.
+    package init(_ kind: Kind, limit: Int32? = nil) throws(NetworkError) {
+        let limit = limit ?? Self.processLimit
+        guard limit > Self.minReserve else { throw .descriptorLimitTooLow(limit) }
+        let reserve = max(Self.minReserve, limit / 16)
+        (maxDescriptor, maxCount) =
+            switch kind {
+            case .clients: (limit - reserve, .max)
+            case .peers: (limit - reserve / 2, Int(limit / 2))
+            case .probes: (limit - reserve / 3, Int(limit / 8))
+            }
+    }
+
+    /// The number of connections that a server should keep, so that a new one still finds a descriptor and can replace an idle one.
+    package var maxKeptCount: Int { maxCount - maxCount / 4 }
+
+    private static var processLimit: Int32 {
+        var limits = rlimit()
+        guard unsafe getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limits) == 0 else { return .max }
+        return Int32(clamping: limits.rlim_cur)
+    }
+
+    /// Counts the descriptor of a new connection. Returns false if the connection must be closed.
+    func admit(_ descriptor: Int32) -> Bool {
+        guard descriptor < maxDescriptor else { return false }
+        if count.add(1, ordering: .relaxed).newValue <= maxCount { return true }
+        release()
+        return false
+    }
+
+    func release() { count.subtract(1, ordering: .relaxed) }
+}

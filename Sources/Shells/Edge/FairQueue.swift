@@ -1,0 +1,36 @@
+internal import DequeModule
+
+/// A queue from which the networks of clients take turns. A client that opens many connections therefore delays only its own.
+package struct FairQueue<Element> {
+    private var queues: [UInt64: Deque<Element>] = [:]
+    /// The networks with elements, in the order of their turns.
+    private var networks = Deque<UInt64>()
+
+    package init() {}
+
+    package var isEmpty: Bool { networks.isEmpty }
+
+    /// - Parameters:
+    ///   - network: The client's `ConnectionOrigin.network`.
+    ///   - isUrgent: True to precede the other elements of the network.
+    package mutating func append(_ element: Element, from network: UInt64, isUrgent: Bool = false) {
+        if queues[network] == nil { networks.append(network) }
+        if isUrgent {
+            queues[network, default: Deque()].prepend(element)
+        } else {
+            queues[network, default: Deque()].append(element)
+        }
+    }
+
+    /// Removes the next element; nil if there is none.
+    package mutating func next() -> Element? {
+        guard let network = networks.popFirst() else { return nil }
+        let next = queues[network]?.popFirst()
+        if queues[network]?.isEmpty != false {
+            queues[network] = nil
+        } else {
+            networks.append(network)
+        }
+        return next
+    }
+}

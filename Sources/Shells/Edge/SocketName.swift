@@ -1,0 +1,117 @@
+internal import Glibc
+internal import Primitives
+
+/// The address of a socket in the system's format.
+struct SocketName {
+    private var storage = sockaddr_storage()
+    private var length = socklen_t(MemoryLayout<sockaddr_storage>.size)
+
+    /// Maximum length of the path of a Unix socket in bytes.
+    static let maxPathByteCount = 107
+
+    /// Returns the first IPv4 address of a host, or its first address if it has no IPv4 address, as Go does.
+    ///
+    /// - Parameter isNumeric: True to reject a host name. Otherwise, the lookup blocks.
+    init(host: String, port: UInt16, isNumeric: Bool) throws(NetworkError) {
+        var hints = unsafe addrinfo()
+        unsafe hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
+        unsafe hints.ai_flags = isNumeric ? AI_NUMERICHOST : 0
+        var list: UnsafeMutablePointer<addrinfo>?
+        let outcome = unsafe getaddrinfo(host, String(port), &hints, &list)
+        guard outcome == 0, let first = unsafe list else {
+            throw .unresolvedHost(host, reason: unsafe String(cString: gai_strerror(outcome)))
+        }
+        defer { unsafe freeaddrinfo(first) }
+        var chosen = unsafe first
+        while unsafe chosen.pointee.ai_family != AF_INET, let next = unsafe chosen.pointee.ai_next {
+            unsafe chosen = next
+        }
+        if unsafe chosen.pointee.ai_family != AF_INET { unsafe chosen = first }
+        length = unsafe chosen.pointee.ai_addrlen
+        _ = unsafe memcpy(&storage, chosen.pointee.ai_addr, Int(length))
+    }
+
+    init(path: String) throws(NetworkError) {
+        guard !path.isEmpty, path.utf8.count <= Self.maxPathByteCount, !path.utf8.contains(0) else {
+            throw .malformedAddress(path)
+        }
+        storage.ss_family = sa_family_t(AF_UNIX)
+        length = socklen_t(MemoryLayout<sockaddr_un>.size)
+        unsafe withUnsafeMutableBytes(of: &storage) {
+            unsafe $0[MemoryLayout<sa_family_t>.size...].copyBytes(from: path.utf8)
+        }
+    }
+
+    /// Returns the address of one end of a socket. Its family is unspecified if the connection has already failed.
+    init(of descriptor: Int32, isRemote: Bool) {
+        var length = length
+        unsafe withUnsafeMutableBytes(of: &storage) { bytes in
+            let address = unsafe bytes.baseAddress?.assumingMemoryBound(to: sockaddr.self)
+            _ = unsafe isRemote ? getpeername(descriptor, address, &length) : getsockname(descriptor, address, &length)
+        }
+        self.length = length
+    }
+
+    var family: Int32 { Int32(storage.ss_family) }
+
+    /// The port; 0 for a Unix socket. It has the same offset in IPv4 and IPv6 addresses.
+    var port: UInt16 { family == AF_INET || family == AF_INET6 ? bytes(2..<4).reduce(0) { $0 << 8 | UInt16($1) } : 0 }
+
+    /// The IP address; empty for a Unix socket. An IPv6 socket reports IPv4 clients with a prefix, which is removed.
+    var address: Bytes {
+        guard family == AF_INET6 else { return family == AF_INET ? bytes(4..<8) : [] }
+        return bytes(8..<20) == Bytes(repeating: 0, count: 10) + [0xff, 0xff] ? bytes(20..<24) : bytes(8..<24)
+    }
+
+    /// The IP address as text; nil for a Unix socket.
+    var host: String? {
+        var text = Bytes(repeating: 0, count: Int(INET6_ADDRSTRLEN))
+        let address = address
+        guard !address.isEmpty,
+            unsafe inet_ntop(address.count == 4 ? AF_INET : AF_INET6, address, &text, socklen_t(text.count)) != nil
+        else { return nil }
+        return Bytes(text.prefix { $0 != 0 }).text
+    }
+
+    private func bytes(_ range: Range<Int>) -> Bytes { unsafe withUnsafeBytes(of: storage) { unsafe Bytes($0[range]) } }
+
+    /// Calls a function such as `bind` or `connect` with the address.
+    func pass(to function: (UnsafePointer<sockaddr>?, socklen_t) -> Int32) -> Int32 {
+        unsafe withUnsafeBytes(of: storage) {
+            unsafe function($0.baseAddress?.assumingMemoryBound(to: sockaddr.self), length)
+        }
+    }
+
+    /// Creates a non-blocking socket of the address's family.
+    func openSocket() throws(NetworkError) -> Int32 {
+        let descriptor = socket(family, SocketOptions.type, 0)
+        guard descriptor >= 0 else { throw NetworkError(call: "socket") }
+        return descriptor
+    }
+}
+
+/// The options of sockets.
+enum SocketOptions {
+    static let type = Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue)
+    /// Idle time in seconds before the system probes whether the other side still exists, and between two probes (etcd v3.6
+    /// `client/pkg/transport/keepalive_listener.go`).
+    private static let keepaliveSeconds: Int32 = 30
+    /// Time in milliseconds after which a connection that accepts no output is closed. Linux's nine keepalive probes take the same
+    /// time.
+    private static let writeTimeoutMilliseconds: Int32 = 300_000
+
+    /// Sets the options of a TCP connection. Accepted connections inherit them from their listener.
+    static func configureTCP(_ descriptor: Int32) {
+        set(descriptor, Int32(IPPROTO_TCP), TCP_NODELAY, 1)
+        set(descriptor, SOL_SOCKET, SO_KEEPALIVE, 1)
+        set(descriptor, Int32(IPPROTO_TCP), TCP_KEEPIDLE, keepaliveSeconds)
+        set(descriptor, Int32(IPPROTO_TCP), TCP_KEEPINTVL, keepaliveSeconds)
+        set(descriptor, Int32(IPPROTO_TCP), TCP_USER_TIMEOUT, writeTimeoutMilliseconds)
+    }
+
+    /// Sets an option. Errors are ignored, because connections work without these options.
+    static func set(_ descriptor: Int32, _ level: Int32, _ option: Int32, _ value: Int32) {
+        var value = value
+        _ = unsafe setsockopt(descriptor, level, option, &value, socklen_t(MemoryLayout<Int32>.size))
+    }
+}

@@ -1,0 +1,126 @@
+package import Certificates
+internal import Glibc
+internal import Platform
+internal import Primitives
+internal import Synchronization
+internal import X509
+
+/// The current certificates of a port or a dialer, and the connections whose other side they have verified.
+package final class TLSContext: Sendable {
+    /// The role of this program in its connections.
+    package enum Role: Equatable, Sendable {
+        case server(offersHTTP2: Bool)
+        case client
+    }
+
+    private struct Verified {
+        let credentials: Credentials
+        /// Time of the handshake in seconds since 1970.
+        let time: Int64
+        /// Number of the certificates that accepted the connection.
+        var version: UInt64
+        /// Distinguishes connections with the same descriptor.
+        let number: UInt64
+    }
+
+    private struct State {
+        var configuration: TLSConfiguration
+        /// Number of the latest certificates, which OpenSSL may have rejected.
+        var version: UInt64
+        var connections: [Int32: Verified] = [:]
+        var nextNumber: UInt64 = 0
+        /// Number of certificates with which no earlier connection remains to be checked; nil if there are none.
+        var checkedVersion: UInt64?
+    }
+
+    /// Interval in nanoseconds between two checks whether the files have changed.
+    private static let checkNanoseconds: UInt64 = 1_000_000_000
+
+    let store: CertificateStore
+    private let role: Role
+    private let state: Mutex<State>
+
+    /// - Throws: The reason if OpenSSL does not support the certificates.
+    package init(_ store: CertificateStore, as role: Role) throws(NetworkError) {
+        self.store = store
+        self.role = role
+        let version = store.current()
+        state = Mutex(
+            State(configuration: try TLSConfiguration(version, of: store, role: role), version: version.number))
+    }
+
+    static func unixSeconds() -> Int64 { RealClock().unixNanoseconds() / 1_000_000_000 }
+
+    /// Returns the configuration for a new connection. If OpenSSL does not support changed certificates, it has the previous ones.
+    func current() -> TLSConfiguration {
+        let version = store.current()
+        let (configuration, failure) = state.withLock { state -> (TLSConfiguration, NetworkError?) in
+            guard version.number > state.version else { return (state.configuration, nil) }
+            state.version = version.number
+            do throws(NetworkError) {
+                state.configuration = try TLSConfiguration(version, of: store, role: role)
+                return (state.configuration, nil)
+            } catch {
+                return (state.configuration, error)
+            }
+        }
+        if let failure { store.reportFailure("\(failure)") }
+        return configuration
+    }
+
+    // MARK: Established connections
+
+    /// Registers a connection whose certificates this version of the policy has accepted.
+    func remember(_ descriptor: Int32, _ credentials: Credentials, version: UInt64) {
+        let time = Self.unixSeconds()
+        state.withLock { state in
+            state.connections[descriptor] = Verified(
+                credentials: credentials, time: time, version: version, number: state.nextNumber)
+            state.nextNumber += 1
+            if state.checkedVersion != version { state.checkedVersion = nil }
+        }
+    }
+
+    /// Removes a connection. This must precede the close of its descriptor, which another connection could then receive.
+    func forget(_ descriptor: Int32) {
+        state.withLock { _ = $0.connections.removeValue(forKey: descriptor) }
+    }
+
+    /// Ends the connections that changed authorities or revocation lists no longer permit, until the poller closes.
+    ///
+    /// The files must be the same in two consecutive checks, because a file that is being written can lack an authority.
+    func watchFiles(on poller: Poller, previousVersion: UInt64? = nil) {
+        poller.schedule(at: Poller.time() + Self.checkNanoseconds) { [self] isDue in
+            guard isDue else { return }
+            let version = state.withLock(\.connections.isEmpty) ? nil : current().version
+            if let version, version.number == previousVersion { endRejectedConnections(version) }
+            watchFiles(on: poller, previousVersion: version?.number)
+        }
+    }
+
+    private func endRejectedConnections(_ version: CertificateStore.Version) {
+        let outdated = state.withLock { state -> [Int32: Verified] in
+            guard exchange(&state.checkedVersion, with: version.number) != version.number else { return [:] }
+            return state.connections.filter { $0.value.version < version.number }
+        }
+        let (policy, now) = (version.certificates.policy, Self.unixSeconds())
+        var accepted: Set<Credentials> = []
+        for (descriptor, connection) in outdated where !accepted.contains(connection.credentials) {
+            let (chain, party) = (connection.credentials.chain, connection.credentials.party)
+            guard case .failure(let rejection) = policy.verify(chain, of: party, unixSeconds: now) else {
+                accepted.insert(connection.credentials)
+                continue
+            }
+            // As in etcd, a connection can outlast its certificate.
+            if case .success = policy.verify(chain, of: party, unixSeconds: connection.time) { continue }
+            let origin = state.withLock { state -> ConnectionOrigin? in
+                guard state.connections[descriptor]?.number == connection.number else { return nil }
+                // The owner of the connection finds its end.
+                defer { _ = shutdown(descriptor, Int32(SHUT_RDWR)) }
+                state.connections[descriptor] = nil
+                return ConnectionOrigin(SocketName(of: descriptor, isRemote: true))
+            }
+            if let origin { store.reportRejection(origin.address, "\(rejection)") }
+        }
+    }
+}

@@ -1,0 +1,241 @@
+internal import COpenSSL
+internal import Certificates
+internal import Platform
+internal import Primitives
+internal import X509
+
+/// The TLS state of one connection. OpenSSL reads and writes through the connection's `Socket`.
+@safe
+final class TLSSession {
+    enum Handshake {
+        case inProgress
+        /// The identity is nil if the other side needs no certificate.
+        case complete(CertificateIdentity?)
+        case failed(NetworkError)
+    }
+
+    /// Maximum length in bytes of the content of a record (RFC 8446, section 5.1).
+    private static let recordByteCount = 16_384
+    /// Size in bytes of the encrypted output after which it is sent, although more follows.
+    private static let flushByteCount = 3 * recordByteCount
+
+    private let ssl: OpaquePointer
+    private let socket: Socket
+    private let context: TLSContext
+    private let configuration: TLSConfiguration
+    private let party: CertificatePolicy.Party
+    /// The other side's certificates and the decision about them; nil until they have arrived.
+    private var verification: (credentials: Credentials, result: Result<CertificateIdentity, CertificateRejection>)?
+    /// Whether OpenSSL has waited for the socket since it last returned data.
+    private var isStarved = false
+    /// The result of the socket's last read if it was the end or an error.
+    private var socketEnd: Connection.Input?
+    /// The end of the input. OpenSSL must not be used after an error.
+    private var inputEnd: Connection.Input?
+    /// Size in bytes of the output that reads have caused since the socket last accepted everything.
+    private var replyByteCount = 0
+    private(set) var writeFailure: NetworkError?
+
+    init(_ context: TLSContext, socket: Socket, party: CertificatePolicy.Party) {
+        self.context = context
+        self.socket = socket
+        self.party = party
+        configuration = context.current()
+        guard let ssl = unsafe SSL_new(configuration.pointer), let transport = unsafe BIO_new(Self.transport) else {
+            unreachable("OpenSSL has no memory")
+        }
+        unsafe self.ssl = ssl
+        unsafe BIO_set_data(transport, Unmanaged.passUnretained(self).toOpaque())
+        unsafe BIO_set_init(transport, 1)
+        unsafe SSL_set_bio(ssl, transport, transport)
+        guard case .server(let host) = party else {
+            unsafe SSL_set_accept_state(ssl)
+            return
+        }
+        unsafe SSL_set_connect_state(ssl)
+        // Only host names without a final dot can be in the message to the server (RFC 6066, section 3).
+        if let host, !HostAddress.isNumeric(host) {
+            var name = Bytes(host.utf8.dropLast(host.hasSuffix(".") ? 1 : 0)) + [0]
+            unsafe SSL_ctrl(ssl, SSL_CTRL_SET_TLSEXT_HOSTNAME, Int(TLSEXT_NAMETYPE_host_name), &name)
+        }
+    }
+
+    deinit {
+        unsafe SSL_free(ssl)
+    }
+
+    /// Must be called before the socket is closed.
+    func end() { context.forget(socket.descriptor) }
+
+    // MARK: Handshake
+
+    /// Continues the handshake with the socket's input.
+    func continueHandshake() -> Handshake {
+        ERR_clear_error()
+        let outcome = unsafe SSL_do_handshake(ssl)
+        socket.flush()
+        guard outcome == 1 else {
+            switch end(after: outcome) {
+            case nil: return .inProgress
+            case .failed(let error)?:
+                if case .failure(let rejection)? = verification?.result { return .failed(.tls("\(rejection)")) }
+                return .failed(error)
+            default: return .failed(.closed)
+            }
+        }
+        isStarved = false
+        guard configuration.verifiesOtherSide else { return .complete(nil) }
+        guard let (credentials, result) = verification.take(), case .success(let identity) = result else {
+            return .failed(.tls("tls: the certificate was not verified"))
+        }
+        context.remember(socket.descriptor, credentials, version: configuration.version.number)
+        return .complete(identity)
+    }
+
+    /// Decides about the other side's certificates. OpenSSL calls this instead of its own verification.
+    static func verify(_ store: OpaquePointer?) -> Int32 {
+        let ssl = unsafe OpaquePointer(X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx()))
+        let session = unsafe owner(of: SSL_get_rbio(ssl))
+        let presented = unsafe X509_STORE_CTX_get0_untrusted(store)
+        let chain = (0..<max(0, unsafe OPENSSL_sk_num(presented))).map { index in
+            let certificate = unsafe OpaquePointer(OPENSSL_sk_value(presented, index))
+            return unsafe Bytes(unsafeUninitializedCapacity: Int(max(0, i2d_X509(certificate, nil)))) { buffer, count in
+                var start = buffer.baseAddress
+                count = Int(max(0, unsafe i2d_X509(certificate, &start)))
+            }
+        }
+        let credentials = Credentials(chain: chain, party: session.party)
+        let result = session.configuration.identities.verify(credentials, unixSeconds: TLSContext.unixSeconds())
+        session.verification = (credentials, result)
+        if case .success = result { return 1 }
+        // This error selects the alert `bad certificate`.
+        unsafe X509_STORE_CTX_set_error(store, X509_V_ERR_CERT_REJECTED)
+        return 0
+    }
+
+    // MARK: Input
+
+    /// Whether a read may return something although the socket has no input.
+    var mayHaveInput: Bool { unsafe inputEnd != nil || !isStarved && SSL_has_pending(ssl) == 1 }
+
+    func read(into buffer: UnsafeMutableRawBufferPointer) -> Connection.Input {
+        // `SSL_get_error` would report an error that other code has left on this thread.
+        if ERR_peek_error() != 0 { ERR_clear_error() }
+        var total = 0
+        while inputEnd == nil, total < buffer.count, socket.mayHaveInput || mayHaveInput {
+            isStarved = false
+            let unsentCount = socket.unsentByteCount
+            let count = unsafe SSL_read(ssl, buffer.baseAddress?.advanced(by: total), Int32(buffer.count - total))
+            if count <= 0 { inputEnd = end(after: count) }
+            if socket.unsentByteCount > unsentCount { replied(after: unsentCount) }
+            // A record without data also ends the read, so that a flood of such records cannot occupy the thread.
+            guard count > 0 else { break }
+            total += Int(count)
+        }
+        return total > 0 ? .bytes(total) : inputEnd ?? .wouldBlock
+    }
+
+    /// Limits the alerts for a client that does not read them.
+    private func replied(after unsentCount: Int) {
+        replyByteCount = (unsentCount == 0 ? 0 : replyByteCount) + socket.unsentByteCount - unsentCount
+        if replyByteCount > Self.recordByteCount { inputEnd = .failed(.tls("tls: too many unexpected messages")) }
+        socket.flush()
+    }
+
+    /// Returns the reason why an operation has no result; nil if it can continue with further input.
+    private func end(after outcome: Int32) -> Connection.Input? {
+        defer { ERR_clear_error() }
+        switch unsafe SSL_get_error(ssl, outcome) {
+        case SSL_ERROR_WANT_READ: return socketEnd
+        case SSL_ERROR_ZERO_RETURN: return .end
+        default:
+            let error = NetworkError.tls(Self.reason(ERR_peek_error()))
+            writeFailure = error
+            return .failed(error)
+        }
+    }
+
+    /// Returns the text of OpenSSL's error, with Go's wording for an alert of the other side.
+    static func reason(_ code: UInt) -> String {
+        let text = unsafe ERR_reason_error_string(code).map { unsafe String(cString: $0) } ?? "internal error"
+        guard let alert = text.firstRange(of: " alert ")?.upperBound else { return "tls: " + text }
+        return "remote error: tls: " + text[alert...]
+    }
+
+    // MARK: Output
+
+    func write(_ bytes: UnsafeRawBufferPointer) {
+        unsafe encrypt(bytes)
+        socket.flush()
+    }
+
+    /// Encrypts parts into full records, and sends them.
+    func write(_ parts: [UnsafeRawBufferPointer]) {
+        defer { socket.flush() }
+        unsafe withUnsafeTemporaryAllocation(byteCount: Self.recordByteCount, alignment: 1) { record in
+            var count = 0
+            for index in unsafe parts.indices {
+                var rest = unsafe parts[index][...]
+                while unsafe !rest.isEmpty {
+                    let chunk = unsafe UnsafeRawBufferPointer(rebasing: rest.prefix(record.count - count))
+                    unsafe rest = rest.dropFirst(chunk.count)
+                    unsafe UnsafeMutableRawBufferPointer(rebasing: record[count...]).copyMemory(from: chunk)
+                    count = (count + chunk.count) % record.count
+                    if count == 0 { unsafe encrypt(UnsafeRawBufferPointer(record)) }
+                }
+            }
+            unsafe encrypt(UnsafeRawBufferPointer(rebasing: record[..<count]))
+        }
+    }
+
+    private func encrypt(_ bytes: UnsafeRawBufferPointer) {
+        guard writeFailure == nil, unsafe !bytes.isEmpty else { return }
+        var count = 0
+        // The transport accepts all output, so a write is never partial.
+        if unsafe SSL_write_ex(ssl, bytes.baseAddress, bytes.count, &count) != 1 {
+            writeFailure = .tls(Self.reason(ERR_peek_error()))
+            ERR_clear_error()
+        }
+    }
+
+    /// Adds the alert `close_notify` to the output, once.
+    func notifyOfClose() {
+        guard writeFailure == nil, unsafe SSL_is_init_finished(ssl) == 1,
+            unsafe SSL_get_shutdown(ssl) & SSL_SENT_SHUTDOWN == 0
+        else { return }
+        if unsafe SSL_shutdown(ssl) < 0 { ERR_clear_error() }
+    }
+
+    // MARK: Transport
+
+    private static func owner(of transport: OpaquePointer?) -> TLSSession {
+        unsafe Unmanaged<TLSSession>.fromOpaque(BIO_get_data(transport)).takeUnretainedValue()
+    }
+
+    /// The functions through which OpenSSL uses the socket.
+    nonisolated(unsafe) private static let transport: OpaquePointer? = {
+        let method = unsafe BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "martlet")
+        unsafe BIO_meth_set_read(method) { transport, start, capacity in
+            let session = unsafe TLSSession.owner(of: transport)
+            let input = unsafe session.socket.read(
+                into: UnsafeMutableRawBufferPointer(start: start, count: Int(capacity)))
+            unsafe BIO_clear_flags(transport, martlet_bio_retry_read)
+            switch input {
+            case .bytes(let count): return Int32(count)
+            case .wouldBlock: session.isStarved = true
+            // OpenSSL would treat an end without `close_notify` as an error, after which no response could be sent.
+            case .end, .failed: session.socketEnd = input
+            }
+            unsafe BIO_set_flags(transport, martlet_bio_retry_read)
+            return -1
+        }
+        unsafe BIO_meth_set_write(method) { transport, start, count in
+            let socket = unsafe TLSSession.owner(of: transport).socket
+            unsafe socket.append(UnsafeRawBufferPointer(start: start, count: Int(count)))
+            if socket.unsentByteCount >= TLSSession.flushByteCount { socket.flush() }
+            return count
+        }
+        unsafe BIO_meth_set_ctrl(method) { _, command, _, _ in command == BIO_CTRL_FLUSH ? 1 : 0 }
+        return unsafe method
+    }()
+}

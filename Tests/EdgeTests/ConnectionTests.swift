@@ -1,0 +1,160 @@
+import Certificates
+import Glibc
+import Primitives
+import Testing
+
+@testable import Edge
+
+@Suite struct ConnectionTests {
+    enum Security: CaseIterable {
+        case plain, tls12, tls13
+    }
+
+    /// Returns both ends of a TCP connection with small buffers. The server has received `TestPort.request`.
+    private func connect(_ security: Security) throws -> (client: TestEnd, server: TestEnd) {
+        let tls = security == .plain ? nil : try TestTLS(.client) { $0.protocols.acceptsTLS13 = security == .tls13 }
+        let port = try TestPort(tls: TestTLS(.server))
+        let client = try port.connect(tls)
+        let server = try port.accept(client)
+        SocketOptions.set(server.connection.socket.descriptor, SOL_SOCKET, SO_SNDBUF, 128 << 10)
+        return (client, server)
+    }
+
+    /// Returns bytes whose period is not a divisor of any buffer's size.
+    private func pattern(count: Int) -> Bytes {
+        var bytes = Bytes(0..<251)
+        while bytes.count < count { bytes += bytes }
+        bytes.removeLast(bytes.count - count)
+        return bytes
+    }
+
+    @Test(arguments: Security.allCases)
+    func aSlowReaderReceivesEverythingBeforeTheEnd(security: Security) throws {
+        let (client, server) = try connect(security)
+        let bytes = pattern(count: 8 << 20)
+        client.isReading = false
+        server.connection.write(Bytes(bytes[..<(7 << 20)]))
+        server.connection.write(Bytes(bytes[(7 << 20)...]))
+        #expect(server.connection.unsentByteCount > 0)
+        server.connection.closeOutput()
+        server.write("dropped")
+        (client.readByteCount, client.isReading) = (5000, true)
+        try client.waitForEnd()
+        try client.expect(bytes)
+        #expect(client.failure == nil && server.connection.unsentByteCount == 0)
+        try client.poller.run { client.connection.hasHungUp }
+    }
+
+    /// There are more parts than one system call takes. Some are empty, and some are longer than a record.
+    @Test(arguments: Security.allCases)
+    func manyPartsArriveInOrder(security: Security) throws {
+        let (client, server) = try connect(security)
+        let counts = (0..<3000).map { $0 % 100 == 99 ? 40_000 : $0 % 7 }
+        let bytes = pattern(count: counts.reduce(0, +))
+        bytes.withUnsafeBytes { whole in
+            var end = 0
+            server.connection.write([UnsafeRawBufferPointer]())
+            server.connection.write(
+                counts.map { count in
+                    end += count
+                    return UnsafeRawBufferPointer(rebasing: whole[(end - count)..<end])
+                })
+        }
+        try withExtendedLifetime(server) { try client.expect(bytes) }
+    }
+
+    @Test(arguments: Security.allCases)
+    func smallReadsFindAllInput(security: Security) throws {
+        let (client, server) = try connect(security)
+        client.readByteCount = 1
+        for text in ["one", "two", "three"] { server.write(text) }
+        try client.expect("onetwothree")
+        #expect(!client.hasEnded && !client.connection.mayHaveInput && !server.connection.mayHaveInput)
+    }
+
+    @Test(arguments: Security.allCases)
+    func aResponseFollowsAHalfClose(security: Security) throws {
+        let (client, server) = try connect(security)
+        client.connection.closeOutput()
+        try server.waitForEnd()
+        server.write("response")
+        server.connection.close()
+        try client.waitForEnd()
+        #expect(client.received.text == "response" && client.failure == nil && server.failure == nil)
+    }
+
+    @Test(arguments: Security.allCases)
+    func inputPrecedesTheEndAfterAHangUp(security: Security) throws {
+        let (client, server) = try connect(security)
+        client.isReading = false
+        server.write("last")
+        server.connection.close()
+        try client.poller.run { client.connection.hasHungUp }
+        // No further event follows.
+        client.isReading = true
+        #expect(client.received.text == "last" && client.hasEnded && client.failure == nil)
+    }
+
+    @Test(arguments: [Security.tls12, .tls13])
+    func closeNotifyEndsTheInputOfAnOpenSocket(security: Security) throws {
+        let (client, server) = try connect(security)
+        server.write("last")
+        server.connection.tls?.notifyOfClose()
+        server.connection.flush()
+        try client.waitForEnd()
+        #expect(client.received.text == "last" && client.failure == nil)
+        #expect(!client.connection.hasHungUp && !server.hasEnded)
+    }
+
+    @Test(arguments: [Security.tls12, .tls13])
+    func aResponseFollowsAnEndWithoutCloseNotify(security: Security) throws {
+        let (client, server) = try connect(security)
+        shutdown(client.connection.socket.descriptor, Int32(SHUT_WR))
+        try server.waitForEnd()
+        server.write("response")
+        try client.expect("response")
+        #expect(server.failure == nil)
+    }
+
+    @Test(arguments: [Security.tls12, .tls13])
+    func aForgedRecordFailsBothSides(security: Security) throws {
+        let (client, server) = try connect(security)
+        let record = [23, 3, 3, 0, 40] + Bytes(repeating: 7, count: 40)
+        record.withUnsafeBytes { client.connection.socket.write([$0]) }
+        try server.waitForEnd()
+        try client.waitForEnd()
+        #expect(server.failure != nil && server.connection.writeFailure == server.failure)
+        #expect(client.failure == .tls("remote error: tls: bad record mac"))
+    }
+
+    @Test(arguments: Security.allCases)
+    func aResetFailsWritesAndDropsTheirBytes(security: Security) throws {
+        let (client, server) = try connect(security)
+        client.isReading = false
+        server.connection.write(pattern(count: 8 << 20))
+        client.connection.close()
+        try server.poller.run { server.connection.writeFailure != nil }
+        server.write("dropped")
+        #expect(server.connection.unsentByteCount == 0)
+        try server.waitForEnd()
+    }
+
+    @Test(arguments: Security.allCases)
+    func aClosedConnectionIsInert(security: Security) throws {
+        let (client, server) = try connect(security)
+        let connection = server.connection
+        for _ in 0..<2 { connection.close() }
+        server.write("dropped")
+        connection.flush()
+        connection.closeOutput()
+        #expect(connection.isClosed && !connection.mayHaveInput && connection.writeFailure == nil)
+        if case .end = connection.read(into: server.poller.readBuffer) {} else { Issue.record("a read has a result") }
+        try client.waitForEnd()
+        #expect(client.received.isEmpty)
+    }
+
+    @Test func aReleasedConnectionIsClosed() throws {
+        let end = TestEnd(try #require(Connection.pair()).0, on: try Poller())
+        try end.waitForEnd()
+    }
+}

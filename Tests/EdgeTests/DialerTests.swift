@@ -1,0 +1,106 @@
+import Glibc
+import Platform
+import RawSockets
+import Testing
+
+@testable import Edge
+
+@Suite struct DialerTests {
+    private func failure(_ url: String, _ settings: Dialer.Settings = .patient()) throws -> NetworkError? {
+        Dialer.failure(connectingTo: try endpoint(url), settings)
+    }
+
+    /// Returns a socket that reserves a port without listening.
+    private func boundSocket() throws -> (descriptor: Int32, port: UInt16) {
+        let name = try SocketName(host: "127.0.0.1", port: 0, isNumeric: true)
+        let descriptor = try name.openSocket()
+        try #require(name.pass { bind(descriptor, $0, $1) } == 0)
+        return (descriptor, SocketName(of: descriptor, isRemote: false).port)
+    }
+
+    @Test func errorsNameTheAddress() throws {
+        let (descriptor, port) = try boundSocket()
+        defer { close(descriptor) }
+        #expect(
+            try failure("http://127.0.0.1:\(port)")
+                == .dial(address: "tcp 127.0.0.1:\(port)", .system(call: "connect", errorNumber: ECONNREFUSED)))
+        #expect(
+            try failure("unix:///no/such/socket")
+                == .dial(address: "unix /no/such/socket", .system(call: "connect", errorNumber: ENOENT)))
+        #expect(try failure("http://a..invalid:1")?.description == "dial tcp: lookup a..invalid: no such host")
+        #expect(try failure("https://127.0.0.1:1") == .tlsNotConfigured(authority: "127.0.0.1:1"))
+    }
+
+    @Test func aFullBacklogCausesATimeout() throws {
+        let (descriptor, port) = try boundSocket()
+        defer { close(descriptor) }
+        try #require(listen(descriptor, 0) == 0)
+        var settings = Dialer.Settings()
+        settings.connectNanoseconds = 100_000_000
+        let failures = (0..<10).lazy.compactMap { _ in try? failure("http://127.0.0.1:\(port)", settings) }
+        #expect(failures.contains(.timeout))
+    }
+
+    @Test func aSilentServerCausesATimeout() throws {
+        let listener = RawListener()
+        var settings = Dialer.Settings.patient(try TestTLS(.client))
+        settings.handshakeNanoseconds = 50_000_000
+        #expect(try failure("https://127.0.0.1:\(listener.port)", settings) == .timeout)
+        #expect(listener.accept()?.isClosedAtLast() == true)
+    }
+
+    @Test func everyAddressOfAHostIsTried() throws {
+        let addresses = Mailbox<[String]>()
+        NameResolver.lookUp("localhost") { addresses.put((try? $0.get()) ?? []) }
+        // Some containers have a name for `::1`, but no IPv6.
+        let ports = try addresses.take().compactMap { try? TestPort(on: ListenAddress(host: $0, port: 0)) }
+        #expect(!ports.isEmpty)
+        for port in ports { try port.accept(port.connect(host: "localhost")) }
+    }
+
+    @Test func theSourceAddressCanBeChosen() throws {
+        let port = try TestPort()
+        let url = "http://127.0.0.1:\(port.port)"
+        var settings = Dialer.Settings.patient()
+        settings.localHost = "127.0.0.7"
+        let client = TestEnd(try dial(url, settings, on: port.acceptor.poller).get(), on: port.poller)
+        #expect(try port.accept(client).connection.origin.host == "127.0.0.7")
+        settings.localHost = "::1"
+        #expect(try failure(url, settings)?.description.hasPrefix("dial tcp 127.0.0.1:\(port.port): bind: ") == true)
+    }
+
+    @Test func theServerIsVerified() throws {
+        let tls = try TestTLS(.server, identity: TestIdentity.c)
+        let port = try TestPort(tls: tls)
+        let (trusting, other) = (
+            try TestTLS(.client, authorities: TestIdentity.c), try TestTLS(.client, authorities: TestIdentity.a)
+        )
+        let client = try port.connect(trusting, host: "localhost")
+        #expect(client.connection.origin.isSecure)
+        try port.accept(client)
+        for (host, own, reason) in [("127.0.0.1", trusting, "127.0.0.1"), ("localhost", other, "unknown authority")] {
+            let text = try failure("https://\(host):\(port.port)", .patient(own))?.description
+            #expect(text?.contains("x509") == true && text?.contains(reason) == true, "\(text ?? "")")
+            #expect(try tls.rejections.take().reason == "remote error: tls: bad certificate")
+        }
+        withExtendedLifetime((port, trusting, other)) {}
+    }
+
+    @Test func aServerWithoutTLSIsAnError() throws {
+        let port = try TestPort()
+        #expect(throws: NetworkError.self) { try port.connect(TestTLS(.client)) }
+    }
+
+    @Test func closingThePollerCompletesEveryDial() throws {
+        let (listener, thread) = (RawListener(), try PollerThread(name: "test"))
+        let dialer = Dialer(.patient(try TestTLS(.client)), on: thread.poller)
+        let target = try endpoint("https://127.0.0.1:\(listener.port)")
+        let results = Mailbox<Result<Connection, NetworkError>>()
+        dialer.connect(to: target) { results.put($0) }
+        let server = try #require(listener.accept(withinMilliseconds: 60_000))
+        thread.stop()
+        dialer.connect(to: target) { results.put($0) }
+        for _ in 0..<2 { #expect(throws: NetworkError.closed) { try results.take().get() } }
+        #expect(results.isEmpty && server.isClosedAtLast())
+    }
+}
