@@ -10,7 +10,7 @@ HOURS ?= 1
 FIRST ?= $(shell date +%s)0000
 KINDS ?= cluster,member,raft,overload
 
-.PHONY: run release deb test unit unit-build simulator simulation compatibility docs-test check fix fuzz races sim soak bench fresh oracles clean dependencies test-dependencies
+.PHONY: run release deb test unit unit-build simulator simulation compatibility docs-test check fix fuzz sanitizers sim soak bench fresh oracles clean dependencies test-dependencies
 
 run: release ## start one member on 127.0.0.1:2379 with its data in ./default.etcd
 	$(RELEASE)
@@ -65,8 +65,9 @@ SOAK ?= --seconds $(SECONDS_OF_SOAK)
 soak: release simulator oracles ## run a load like that of Kubernetes for ten minutes; SOAK="clusters 10" tests clusters instead
 	Scripts/soak $(SOAK)
 
-races: oracles ## run tests with several gRPC front ends under ThreadSanitizer
-	Scripts/test-races
+sanitizers: oracles ## run the tests of the network edge under ThreadSanitizer and AddressSanitizer
+	Scripts/test-sanitizers thread
+	Scripts/test-sanitizers address
 
 fresh: oracles ## test `make run` in a minimal Debian installation with Swift, for half an hour
 	Scripts/fresh-machine

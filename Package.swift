@@ -49,13 +49,6 @@ let gRPCArchives: [LinkerSetting] = {
     return [.unsafeFlags(arguments.flatMap { ["-Xlinker", $0] })]
 }()
 
-/// The functions of the core that `CGRPCShim` wraps.
-let wrappedFunctions = [
-    "_Z28grpc_create_chttp2_transportRKN9grpc_core11ChannelArgsEP13grpc_endpointb",
-    "_Z53tsi_create_ssl_server_handshaker_factory_with_optionsPK33tsi_ssl_server_handshaker_options"
-        + "PP33tsi_ssl_server_handshaker_factory", "SSL_CTX_new",
-]
-
 /// A module in a layer, which is a folder under `Sources`.
 func module(_ name: String, layer: String, _ dependencies: [Target.Dependency]) -> Target {
     .target(name: name, dependencies: dependencies, path: "Sources/\(layer)/\(name)", swiftSettings: settings)
@@ -95,7 +88,8 @@ func tests(of name: String, _ dependencies: [Target.Dependency] = [], resources:
 
 /// The dependencies of `martlet`, whose sources the fuzzer of configuration files also compiles.
 let serverProgramDependencies: [Target.Dependency] = [
-    "Auth", "CYAML", "Certificates", "ClientAPI", "Environment", "GRPCCore", "Gateway", "HTTP", "HTTPMessages", "Node",
+    "Auth", "CYAML", "Certificates", "ClientAPI", "Edge", "Environment", "GRPCCore", "Gateway", "HTTP", "HTTP2Filter",
+    "HTTPMessages", "Node",
     "Platform", "Primitives", "Server", "Watch", .product(name: "Logging", package: "swift-log"),
 ]
 
@@ -120,7 +114,6 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-collections.git", from: "1.1.0"),
         .package(url: "https://github.com/apple/swift-log.git", from: "1.6.0"),
         .package(url: "https://github.com/apple/swift-nio.git", from: "2.101.2"),
-        .package(url: "https://github.com/apple/swift-nio-ssl.git", from: "2.37.6"),
     ],
     targets: [
         // C libraries
@@ -131,6 +124,7 @@ let package = Package(
             providers: [.apt(["libprotobuf-c-dev"])]),
         .systemLibrary(
             name: "COpenSSL", path: "Sources/Base/COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
+        .systemLibrary(name: "CNghttp2", path: "Sources/Base/CNghttp2", providers: [.apt(["libnghttp2-dev"])]),
         .systemLibrary(name: "CYAML", path: "Sources/Shells/CYAML", providers: [.apt(["libyaml-dev"])]),
         .target(name: "CChecksums", path: "Sources/Base/CChecksums"),
         .target(
@@ -138,7 +132,7 @@ let package = Package(
             linkerSettings: [.linkedLibrary("resolv"), .linkedLibrary("crypt")]),
         .target(
             name: "CGRPCShim", dependencies: ["CGRPC"], path: "Sources/Shells/CGRPCShim",
-            linkerSettings: gRPCArchives + [.unsafeFlags(wrappedFunctions.flatMap { ["-Xlinker", "--wrap=" + $0] })]),
+            linkerSettings: gRPCArchives),
         .target(name: "CEtcdMessages", dependencies: ["CProtobufC"], path: "Sources/Base/CEtcdMessages"),
 
         // Base
@@ -150,6 +144,8 @@ let package = Package(
         base("EtcdMessages", ["CEtcdMessages", "CProtobufC", "Primitives"]),
 
         // Core: pure, synchronous, deterministic
+        core("HTTP2Filter", ["CNghttp2", "Primitives", .product(name: "DequeModule", package: "swift-collections")]),
+        core("X509", ["COpenSSL", "Primitives"]),
         core("BoltStore", ["Checksums", "Environment", "Primitives"]),
         core("Store", ["BoltStore", "Environment", "Primitives"]),
         core("WriteAheadLog", ["Checksums", "EtcdMessages", "Environment", "Primitives"]),
@@ -229,48 +225,60 @@ let package = Package(
 
         // Shells: threads, sockets, files, clocks
         shell("Platform", ["COpenSSL", "CPlatform", "Environment", "Primitives"]),
-        shell("Certificates", ["COpenSSL", "Environment", "Platform", "Primitives"]),
+        shell("Certificates", ["COpenSSL", "Environment", "Platform", "Primitives", "X509"]),
+        shell(
+            "Edge",
+            [
+                "COpenSSL", "CPlatform", "Certificates", "HTTP2Filter", "HTTPMessages", "Platform", "Primitives",
+                "X509",
+                .product(name: "DequeModule", package: "swift-collections"),
+                .product(name: "HeapModule", package: "swift-collections"),
+                .product(name: "NIOCore", package: "swift-nio"),
+            ]),
         shell(
             "GRPCCore",
             [
-                "CGRPC", "CGRPCShim", "CPlatform", "Certificates", "HTTPMessages", "Metrics", "Primitives",
+                "CGRPC", "CGRPCShim", "Certificates", "Edge", "HTTP2Filter", "Metrics", "Platform", "Primitives",
+                "X509",
                 .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "HeapModule", package: "swift-collections"),
             ]),
         shell(
             "HTTP",
             [
-                "CGRPCShim", "Certificates", "Checksums", "GRPCCore", "HTTPMessages", "Platform", "Primitives",
+                "CGRPCShim", "CNghttp2", "Checksums", "Edge", "HTTP2Filter", "HTTPMessages", "Platform", "Primitives",
                 .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOHTTP1", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"), .product(name: "NIOSSL", package: "swift-nio-ssl"),
-                .product(name: "NIOTLS", package: "swift-nio"),
                 .product(name: "NIOWebSocket", package: "swift-nio"),
             ]),
         shell("Configuration", ["Membership", "Node", "Platform", "Primitives"]),
         shell(
             "PeerTransport",
             [
-                "Checksums", "EtcdMessages", "Environment", "GRPCCore", "HTTP", "HTTPMessages", "Membership", "Metrics",
+                "Checksums", "Edge", "EtcdMessages", "Environment", "HTTP", "HTTPMessages", "Membership", "Metrics",
                 "Node", "PeerAPI", "PeerProtocol", "Platform", "Primitives", "Snapshots", "Store",
                 .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOHTTP1", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
             ]),
         shell(
             "Gateway",
-            ["HTTP", .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio")]),
-        shell("EtcdClient", ["Certificates", "EtcdMessages", "GRPCCore", "Primitives"]),
+            [
+                "Platform", .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOPosix", package: "swift-nio"),
+            ]),
+        shell("EtcdClient", ["Certificates", "Edge", "EtcdMessages", "GRPCCore", "Primitives"]),
 
         shell(
             "Server",
             [
                 "Apply", "Auth", "Backups", "BoltStore", "Certificates", "ClientAPI", "Configuration", "Console",
-                "Environment", "EtcdClient",
-                "EtcdMessages", "GRPCCore", "HTTP", "HTTPMessages", "JSONGateway", "Leases", "MVCC", "Membership",
+                "Edge", "Environment", "EtcdClient",
+                "EtcdMessages", "GRPCCore", "HTTP", "HTTP2Filter", "HTTPMessages", "JSONGateway", "Leases", "MVCC",
+                "Membership",
                 "Metrics",
                 "MonitoringAPI", "Node", "OfflineTools",
                 "PeerAPI", "PeerProtocol", "PeerTransport", "Platform", "Primitives", "Raft", "Replica", "Store",
-                "Watch", "WriteAheadLog", .product(name: "Logging", package: "swift-log"),
+                "Watch", "WriteAheadLog", .product(name: "DequeModule", package: "swift-collections"),
+                .product(name: "Logging", package: "swift-log"),
             ]),
 
         // Programs
@@ -279,7 +287,8 @@ let package = Package(
         program(
             "martletutl", layer: "Programs",
             [
-                "Backups", "Certificates", "Configuration", "Environment", "EtcdClient", "EtcdMessages", "GRPCCore",
+                "Backups", "Certificates", "Configuration", "Edge", "Environment", "EtcdClient", "EtcdMessages",
+                "GRPCCore",
                 "HTTPMessages", "Membership", "Node", "OfflineTools", "Platform",
                 "Primitives", "Recovery",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
@@ -300,11 +309,12 @@ let package = Package(
             ]),
         tool(
             "Benchmark",
-            ["Certificates", "EtcdClient", "EtcdMessages", "Environment", "GRPCCore", "Platform", "Primitives"]),
+            ["Certificates", "Edge", "EtcdClient", "EtcdMessages", "Environment", "GRPCCore", "Platform", "Primitives"]),
         program(
             "martlet-bench", layer: "Tools",
             [
-                "Benchmark", "Certificates", "EtcdMessages", "Environment", "GRPCCore", "Platform", "Primitives",
+                "Benchmark", "Certificates", "Edge", "EtcdMessages", "Environment", "GRPCCore", "Platform",
+                "Primitives",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ]),
         program(
@@ -325,13 +335,12 @@ let package = Package(
             name: "FuzzTargets",
             dependencies: [
                 "AllocationCounting", "Apply", "Auth", "Backups", "BoltStore", "Certificates", "Checksums", "ClientAPI",
-                "Environment", "EtcdMessages", "FuzzedConfiguration", "HTTP", "HTTPMessages", "JSONGateway", "MVCC",
-                "Membership", "Metrics",
-                "MonitoringAPI", "Node", "OfflineTools", "PeerAPI", "PeerProtocol", "Platform", "Primitives", "Raft",
-                "Replica", "Server", "SimulatedPlatform", "Snapshots", "Store", "Watch", "WriteAheadLog",
-                .product(name: "DequeModule", package: "swift-collections"),
+                "CNghttp2", "Edge", "Environment", "EtcdMessages", "FuzzedConfiguration", "HTTP", "HTTP2Filter",
+                "HTTPMessages",
+                "JSONGateway", "MVCC", "Membership", "Metrics", "MonitoringAPI", "Node", "OfflineTools", "PeerAPI",
+                "PeerProtocol", "Platform", "Primitives", "Raft", "Replica", "Server", "SimulatedPlatform", "Snapshots",
+                "Store", "Watch", "WriteAheadLog", "X509", .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOEmbedded", package: "swift-nio"),
-                .product(name: "NIOSSL", package: "swift-nio-ssl"),
             ], path: "Tests/FuzzTargets", swiftSettings: testSettings + [fuzzing]),
         .target(name: "CFuzzer", path: "Fuzz/CFuzzer"),
         .executableTarget(
@@ -404,17 +413,25 @@ let package = Package(
                 "SimulatedPlatform", "Store", "WriteAheadLog",
             ]),
         tests(of: "Platform", ["Environment", "Primitives"]),
-        tests(of: "Certificates", ["Environment", "Primitives", "SimulatedPlatform"]),
+        tests(of: "HTTP2Filter", ["AllocationCounting", "Primitives"]),
+        tests(of: "X509", ["COpenSSL", "Primitives"]),
+        tests(of: "Certificates", ["Environment", "Primitives", "SimulatedPlatform", "X509"]),
+        tests(
+            of: "Edge",
+            [
+                "CPlatform", "Certificates", "HTTP2Filter", "HTTPMessages", "Platform", "Primitives", "RawSockets",
+                "X509", .product(name: "NIOCore", package: "swift-nio"),
+            ]),
         tests(of: "SimulatedPlatform", ["Environment", "Primitives"]),
         tests(
             of: "Simulation",
             ["Environment", "EtcdMessages", "Linearizability", "Primitives", "Raft", "SimulatedPlatform"]),
-        tests(of: "GRPCCore", ["Metrics", "Primitives"]),
+        tests(of: "GRPCCore", ["Edge", "HTTP2Filter", "Metrics", "Primitives"]),
         tests(
             of: "ClientAPI",
             [
-                "Apply", "Auth", "BoltStore", "Checksums", "Environment", "EtcdMessages", "GRPCCore", "Leases", "MVCC",
-                "MonitoringAPI", "Node", "Primitives", "Raft", "Replica", "SimulatedPlatform", "Store", "Watch",
+                "Apply", "Auth", "BoltStore", "Checksums", "Edge", "Environment", "EtcdMessages", "GRPCCore", "Leases",
+                "MVCC", "MonitoringAPI", "Node", "Primitives", "Raft", "Replica", "SimulatedPlatform", "Store", "Watch",
                 "WriteAheadLog",
             ]),
         tests(
@@ -426,14 +443,14 @@ let package = Package(
         tests(
             of: "Server",
             [
-                "ClientAPI", "Environment", "EtcdClient", "EtcdMessages", "GRPCCore", "Membership", "Node", "Platform",
-                "Primitives", "Raft", "SimulatedPlatform", "WriteAheadLog",
+                "ClientAPI", "Edge", "Environment", "EtcdClient", "EtcdMessages", "GRPCCore", "Membership", "Node",
+                "Platform", "Primitives", "Raft", "SimulatedPlatform", "WriteAheadLog",
                 .product(name: "Logging", package: "swift-log"),
             ]),
         tests(
             of: "martlet",
             [
-                "ClientAPI", "Environment", "GRPCCore", "Gateway", "HTTP", "Node", "Platform",
+                "ClientAPI", "Edge", "Environment", "GRPCCore", "Gateway", "HTTP", "HTTP2Filter", "Node", "Platform",
                 "Primitives", "Server", .product(name: "Logging", package: "swift-log"),
             ]),
         tests(
@@ -445,7 +462,7 @@ let package = Package(
         tests(
             of: "HTTP",
             [
-                "CGRPCShim", "GRPCCore", "HTTPMessages", "Primitives", "RawSockets",
+                "CGRPCShim", "Edge", "HTTPMessages", "Primitives", "RawSockets",
                 .product(name: "NIOCore", package: "swift-nio"),
             ]),
         tests(of: "PeerProtocol", ["EtcdMessages", "Environment", "HTTPMessages", "Membership", "Primitives"]),
@@ -453,12 +470,12 @@ let package = Package(
         tests(
             of: "PeerTransport",
             [
-                "AllocationCounting", "BoltStore", "Checksums", "EtcdMessages", "Environment", "GRPCCore", "HTTP",
+                "AllocationCounting", "BoltStore", "Checksums", "Edge", "Environment", "EtcdMessages", "HTTP",
                 "HTTPMessages", "Membership", "Metrics", "Node", "PeerProtocol", "Platform", "Primitives", "RawSockets",
                 "SimulatedPlatform", "Store", .product(name: "NIOCore", package: "swift-nio"),
             ]),
         tests(of: "Gateway", ["RawSockets"]),
-        tests(of: "EtcdClient", ["EtcdMessages", "GRPCCore", "Primitives"]),
+        tests(of: "EtcdClient", ["Edge", "EtcdMessages", "GRPCCore", "Primitives"]),
         tests(of: "Benchmark", ["EtcdMessages", "Environment", "Primitives"]),
     ]
 )

@@ -5,6 +5,7 @@ import Primitives
 import SimulatedPlatform
 import Synchronization
 import Testing
+import X509
 
 @testable import Certificates
 
@@ -63,7 +64,10 @@ import Testing
             TestPEM.certificateA, TestPEM.keyA.replacing("\nM", with: "\nN"), "tls: failed to parse private key"
         ),
         (TestPEM.certificateA.replacing("\nM", with: "\nN"), TestPEM.keyA, "x509: malformed certificate"),
-        (String(TestPEM.certificateA.prefix(300)), TestPEM.keyA, "x509: malformed certificate"),
+        (
+            String(TestPEM.certificateA.prefix(300)), TestPEM.keyA,
+            "tls: failed to find any PEM data in certificate input"
+        ),
     ])
     func invalidPairs(certificate: String, key: String, text: String) throws {
         let folder = try Folder(certificate: certificate, key: key)
@@ -78,12 +82,23 @@ import Testing
         #expect(try !certificate.create("/data/a/cert.pem", "/data/a/key.pem", on: disk))
         #expect(try disk.status("/data/a/key.pem")?.permissions == 0o600)
         let (chain, key) = certificate.generate()
-        #expect(throws: Never.self) { try PEM.check(chain: chain, key: key) }
-        let parsed = try #require(X509Certificate.list(pem: chain).first)
-        #expect(
-            ["127.0.0.1", "::1", "localhost"].allSatisfy { parsed.isValid(host: $0) } && !parsed.isValid(host: "a"))
-        #expect(parsed.alternativeNames == (["localhost"], true))
-        #expect(parsed.validity.end - parsed.validity.start == 365 * 86_400)
+        let identity = try Certificates.Identity(certificateFile: chain, keyFile: key)
+        let policy = CertificatePolicy(clientAuthorities: nil, serverAuthorities: try TrustedAuthorities(file: chain))
+        for host in certificate.hosts + ["a"] {
+            let result = policy.verify(identity.chain, of: .server(host: host), unixSeconds: identity.validity.start)
+            #expect(((try? result.get()) != nil) == (host != "a"))
+        }
+        #expect(identity.validity.end - identity.validity.start == 365 * 86_400)
+    }
+
+    @Test(arguments: ["PRIVATE KEY", "RSA PRIVATE KEY", "ED25519 PRIVATE KEY"])
+    func oneFileWithOtherContents(label: String) throws {
+        let parameters = "-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n"
+        let text = "text\n" + parameters + TestPEM.keyA.replacing("PRIVATE KEY", with: label) + TestPEM.certificateA
+        let file = Bytes(text: text.replacing("\n", with: "\r\n"))
+        let identity = try Certificates.Identity(certificateFile: file, keyFile: file)
+        #expect(try identity == Folder().certificates().server)
+        #expect(try identity == Certificates.Identity(certificateFile: identity.pem.chain, keyFile: identity.pem.key))
     }
 
     @Test func certificatesEndSoon() throws {
@@ -108,47 +123,89 @@ import Testing
         }
         files = folder.files
         files.authorities = files.key
-        #expect(throws: CertificateError.noAuthorities(path: files.key)) { try folder.certificates(files) }
+        let error = #expect(throws: CertificateError.self) { try folder.certificates(files) }
+        #expect(error?.description == "x509: malformed tbs certificate")
     }
 
     @Test func clientsNeedCertificatesIfThereAreAuthorities() throws {
-        #expect(try Folder().certificates().clientAuthorities == nil)
+        #expect(try Folder().certificates().policy.clientAuthorities == nil)
         let authorities = TestPEM.certificateA + TestPEM.certificateB
-        #expect(try Folder(authorities: authorities).certificates().clientAuthorities?.pem == Bytes(text: authorities))
+        let policy = try Folder(authorities: authorities).certificates().policy
+        #expect(policy.clientAuthorities?.pem == Bytes(text: authorities) && policy.authorityNames.count == 2)
+        let folder = try Folder()
+        folder.files.requiresClientCertificate = true
+        #expect(try folder.certificates().policy.authorityNames == [])
+        #expect(try rejection(folder.certificates()) == "x509: certificate signed by unknown authority")
     }
 
-    @Test func malformedCertificatesOfClients() throws {
-        let certificates = try Folder(authorities: TestPEM.certificateA).certificates()
-        #expect(certificates.rejection(ofClient: []) == "no certificate")
-        #expect(certificates.rejection(ofClient: [[1, 2, 3]]) == "x509: malformed certificate")
+    /// Returns the reason why a client with the server's certificate is rejected.
+    private func rejection(_ certificates: Certificates) -> String? {
+        let (chain, time) = (certificates.server?.chain ?? [], certificates.validity?.start ?? 0)
+        let result = certificates.policy.verify(chain, of: .client(address: nil), unixSeconds: time)
+        guard case .failure(let rejection) = result else { return nil }
+        return "\(rejection)"
     }
 
     @Test func anUnusableRevocationListRejectsAllCertificates() throws {
         let folder = try Folder(authorities: TestPEM.certificateA)
-        let chain = Bytes(text: TestPEM.certificateA)
         folder.files.revocations = folder.files.certificate
         #expect(
-            try folder.certificates().rejection(ofVerifiedClient: chain)
-                == "\(folder.files.certificate) is not a certificate revocation list")
+            try rejection(folder.certificates()) == "\(folder.files.certificate) is not a certificate revocation list")
         folder.files.revocations = folder.path + "/missing"
-        #expect(try folder.certificates().rejection(ofVerifiedClient: chain)?.contains("no such file") == true)
+        #expect(try rejection(folder.certificates())?.contains("no such file") == true)
     }
 
     @Test func namesOfClients() throws {
         let folder = try Folder(authorities: TestPEM.certificateA)
-        let chain = Bytes(text: TestPEM.certificateA)
-        #expect(try folder.certificates().rejection(ofVerifiedClient: chain) == nil)
+        #expect(try rejection(folder.certificates()) == nil)
         // The certificate contains `a` only as its common name.
         folder.files.allowedHosts = ["a"]
-        #expect(
-            try folder.certificates().rejection(ofVerifiedClient: chain) == "client certificate authentication failed")
-        #expect(try folder.certificates().rejection(ofVerifiedClient: []) == "no certificate")
+        #expect(try rejection(folder.certificates()) == "client certificate authentication failed")
         folder.files.allowedHosts = []
         folder.files.allowedCommonNames = ["b", "a"]
-        #expect(try folder.certificates().rejection(ofVerifiedClient: chain) == nil)
+        #expect(try rejection(folder.certificates()) == nil)
         folder.files.allowedCommonNames = ["b"]
-        #expect(
-            try folder.certificates().rejection(ofVerifiedClient: chain) == "client certificate authentication failed")
+        #expect(try rejection(folder.certificates()) == "client certificate authentication failed")
+    }
+
+    @Test func anEmptyFileOfAuthoritiesAppliesOnlyAtTheStart() throws {
+        let folder = try Folder(authorities: "")
+        let failures = Failures()
+        let store = try CertificateStore(folder.files) { failures.append($0) }
+        #expect(rejection(store.current().certificates) == "x509: certificate signed by unknown authority")
+        for text in [TestPEM.certificateA, ""] {
+            try folder.replace(folder.files.authorities, text)
+            #expect(rejection(store.current().certificates) == nil)
+        }
+        #expect(failures.all == ["\(folder.files.authorities) contains no certificate of an authority"])
+    }
+
+    @Test func aKeyThatDoesNotMatchDelaysNoOtherChange() throws {
+        let folder = try Folder(authorities: TestPEM.certificateA)
+        let failures = Failures()
+        let store = try CertificateStore(folder.files) { failures.append($0) }
+        try folder.replace(folder.files.key, TestPEM.keyB)
+        try folder.replace(folder.files.authorities, TestPEM.certificateB)
+        #expect(rejection(store.current().certificates) == "x509: certificate signed by unknown authority")
+        #expect(failures.all == ["tls: private key does not match public key"])
+    }
+
+    @Test func theClientCertificateIsReloaded() throws {
+        let (folder, client) = (try Folder(), try Folder())
+        (folder.files.clientCertificate, folder.files.clientKey) = (client.files.certificate, client.files.key)
+        let store = try CertificateStore(folder.files) { _ in }
+        try client.replace(client.files.certificate, TestPEM.certificateB)
+        try client.replace(client.files.key, TestPEM.keyB)
+        #expect(store.current().certificates.client?.pem.chain == Bytes(text: TestPEM.certificateB))
+        withExtendedLifetime((folder, client)) {}
+    }
+
+    @Test(arguments: [("localhost", true), ("LOCALHOST", true), ("127.1", false), ("localhost\0.a", false)])
+    func hostsOfPeers(host: String, isAccepted: Bool) async {
+        let reason = await withCheckedContinuation { continuation in
+            ClientAddress.check(address: "::ffff:127.0.0.1", hosts: [host]) { continuation.resume(returning: $0) }
+        }
+        #expect((reason == nil) == isAccepted)
     }
 
     @Test func changedFilesReplaceTheCertificatesIfTheyAreValid() throws {
@@ -161,15 +218,15 @@ import Testing
         for _ in 0..<2 {
             #expect(
                 store.current().number == 0
-                    && store.current().certificates.server?.chain == Bytes(text: TestPEM.certificateA))
+                    && store.current().certificates.server?.pem.chain == Bytes(text: TestPEM.certificateA))
         }
         #expect(failures.all == ["tls: private key does not match public key"])
         try folder.replace(folder.files.key, TestPEM.keyB)
         #expect(
             store.current().number == 1
-                && store.current().certificates.server?.chain == Bytes(text: TestPEM.certificateB))
+                && store.current().certificates.server?.pem.chain == Bytes(text: TestPEM.certificateB))
         try folder.replace(folder.files.authorities, TestPEM.certificateB)
-        #expect(store.current().certificates.clientAuthorities?.pem == Bytes(text: TestPEM.certificateB))
+        #expect(store.current().certificates.policy.clientAuthorities?.pem == Bytes(text: TestPEM.certificateB))
         // The same contents in a new file change nothing.
         try folder.replace(folder.files.key, TestPEM.keyB)
         #expect(store.current().number == 2)

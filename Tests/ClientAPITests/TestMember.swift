@@ -1,4 +1,5 @@
 import Auth
+import Edge
 import Environment
 import EtcdMessages
 import GRPCCore
@@ -86,9 +87,10 @@ final class TestMember {
                 node: opened.node, transport: transport, certificates: transport, settings: serviceSettings)
         case .gRPC:
             let server = try GRPCServer(methods: EtcdMethod.registrations, settings: GRPCServerSettings())
-            let acceptor = try Acceptor(settings: AcceptorSettings(), ports: [server.connectionPort])
-            let port = try acceptor.listen(on: ListenAddress(host: "127.0.0.1", port: 0))
-            try acceptor.start()
+            let acceptor = try Acceptor(name: "acceptor", settings: .init(), budget: DescriptorBudget(.clients))
+            let port = try acceptor.listen(
+                on: ListenAddress(host: "127.0.0.1", port: 0), serving: .init(grpc: [server.connectionPort.sink()]))
+            acceptor.start()
             (transport, self.server, self.acceptor) = (nil, server, acceptor)
             client = GRPCClientChannel(ListenAddress(host: "127.0.0.1", port: port))
             services = EtcdServices(node: opened.node, transport: server, settings: serviceSettings)

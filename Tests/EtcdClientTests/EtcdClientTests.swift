@@ -1,3 +1,4 @@
+import Edge
 import EtcdClient
 import EtcdMessages
 import GRPCCore
@@ -63,9 +64,10 @@ import Testing
                 GRPCMethod(path: Self.range, kind: .unary), GRPCMethod(path: Self.watch, kind: .bidirectional),
                 GRPCMethod(path: Self.snapshot, kind: .serverStream),
             ], settings: .init())
-        let acceptor = try Acceptor(settings: .init(), ports: [server.connectionPort])
-        let port = try acceptor.listen(on: ListenAddress(host: "127.0.0.1", port: 0))
-        try acceptor.start()
+        let acceptor = try Acceptor(name: "acceptor", settings: .init(), budget: DescriptorBudget(.clients))
+        let port = try acceptor.listen(
+            on: ListenAddress(host: "127.0.0.1", port: 0), serving: .init(grpc: [server.connectionPort.sink()]))
+        acceptor.start()
         // The client uses the other thread, so that the server stays on the thread that created it.
         let work = Work {
             let client = EtcdClient(ListenAddress(host: "127.0.0.1", port: port))

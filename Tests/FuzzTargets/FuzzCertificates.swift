@@ -3,6 +3,7 @@ internal import Environment
 internal import Glibc
 internal import Platform
 internal import Primitives
+internal import X509
 
 private let folder = "/dev/shm/martlet-fuzz-\(getpid())"
 private let input = folder + "/input"
@@ -26,27 +27,50 @@ let validCertificateFiles: CertificateFiles = {
 
 private let valid: Certificates? = try? Certificates(validCertificateFiles)
 
-/// Reads the input as a file of the operator or as a certificate from any client. The first byte selects the kind of data.
+/// Parses the input as a file of the operator or as the certificates of any client. The first byte selects the kind of data.
+/// All errors are valid results.
 func fuzzCertificates(_ data: Bytes) {
-    guard data.count > 0, let valid else { return }
-    let bytes = Bytes(data[1...])
-    var files = validCertificateFiles
-    switch data[0] & 3 {
+    guard let kind = data.first, let valid, let identity = valid.server else { return }
+    let bytes = Bytes(data.dropFirst())
+    switch kind & 3 {
     case 0:
+        var files = validCertificateFiles
         (files.certificate, files.key) = (input, input)
         read(files, bytes)
-    case 1:
-        (files.certificate, files.key) = ("", "")
-        files.revocations = input
-        read(files, bytes)
+        _ = PrivateKey(der: bytes)
+    case 1: _ = RevocationList(file: bytes)
     case 2:
-        _ = valid.rejection(ofClient: [bytes, bytes])
-        _ = valid.rejection(ofServer: [bytes], host: "a")
-    default: _ = valid.rejection(ofVerifiedClient: bytes)
+        verify([bytes] + identity.chain, valid.policy)
+        verifyAsTrusted([bytes], valid.policy)
+    default:
+        let blocks = PEM.blocks(in: bytes)
+        for block in blocks {
+            let again = PEM.blocks(in: PEM.encode(block.contents, label: "A"))
+            assertAlways(again.map(\.contents) == [block.contents], "a PEM block changes when it is encoded")
+        }
+        verifyAsTrusted(blocks.map(\.contents), valid.policy)
     }
 }
 
-/// Reads the files with the bytes as the contents of one of them. All errors are valid results.
+/// Verifies a chain whose last certificate is trusted, which reaches the checks after the search for a path.
+private func verifyAsTrusted(_ chain: [Bytes], _ policy: CertificatePolicy) {
+    guard let last = chain.last, let authorities = try? TrustedAuthorities(file: PEM.encode(last, label: "A")) else {
+        return
+    }
+    var policy = policy
+    (policy.clientAuthorities, policy.serverAuthorities) = (authorities, authorities)
+    policy.checksClientAddress = true
+    verify(chain, policy)
+}
+
+private func verify(_ chain: [Bytes], _ policy: CertificatePolicy) {
+    let time = chain.first.flatMap { try? Certificate(der: $0) }?.notBefore ?? 0
+    for party in [CertificatePolicy.Party.client(address: "::1"), .server(host: "a.b"), .server(host: nil)] {
+        if case .failure(let rejection) = policy.verify(chain, of: party, unixSeconds: time) { _ = "\(rejection)" }
+    }
+}
+
+/// Reads the files with the bytes as the contents of one of them.
 private func read(_ files: CertificateFiles, _ bytes: Bytes) {
     guard let file = try? RealDisk().open(input, .create) else { unreachable("the file cannot be created") }
     defer { file.close() }

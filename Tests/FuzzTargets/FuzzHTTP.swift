@@ -1,7 +1,8 @@
-import Certificates
 import ClientAPI
+import Edge
 import EtcdMessages
 import HTTP
+import HTTP2Filter
 import HTTPMessages
 import JSONGateway
 import MonitoringAPI
@@ -17,24 +18,18 @@ private let server: HTTPServer = {
     settings.maxHeaderByteCount = 8192
     settings.inputChunkByteCount = 512
     settings.maxUnsentByteCount = FuzzSocket.highWaterByteCount
-    return HTTPServer(settings: settings)
-}()
-
-private let tlsHandlers: TLSHandlers? = {
-    var files = CertificateFiles()
-    (files.certificate, files.key) = (validCertificateFiles.certificate, validCertificateFiles.key)
-    return try? TLSHandlers(CertificateStore(files, reportFailure: { _ in }), as: .server)
+    // The connections have their own event loops.
+    guard let poller = try? Poller() else { unreachable("descriptors are available") }
+    return HTTPServer(settings: settings, on: poller)
 }()
 
 /// Sends requests and WebSocket frames through the pipeline of the client port, in any order and in any chunks.
 ///
-/// - Parameter isSecure: Whether the connection has TLS. The client then also sends invalid records and `close_notify`.
-func fuzzHTTP(_ choices: Choices, _ traffic: Traffic, isSecure: Bool) {
+/// - Parameter speaking: With HTTP/2, the requests are streams, between other frames.
+func fuzzHTTP(_ choices: Choices, _ traffic: Traffic, speaking: ConnectionProtocol) {
     let host = GatewayHost(gateway, base: FuzzTransport(traffic), traffic)
     let services = EchoServices(host.transport)
-    let tls = isSecure ? try? FuzzTLSClient(choices) : nil
-    assertAlways(!isSecure || tls != nil && tlsHandlers != nil, "TLS is available")
-    let socket = FuzzSocket(traffic, tls: tls)
+    let socket = FuzzSocket(traffic)
     let channel = socket.channel
     let access = choices.oneIn(4) ? HTTPAccess(origins: ["http://a"], hosts: ["a"]) : HTTPAccess()
     let probes = Inbox<HTTPCall>()
@@ -42,7 +37,7 @@ func fuzzHTTP(_ choices: Choices, _ traffic: Traffic, isSecure: Bool) {
     do {
         try channel.pipeline.syncOperations.addHandler(socket)
         let port = host.port.port(access: access, others: monitoring)
-        try server.serve(channel, port, isSecure ? tlsHandlers : nil).wait()
+        try server.addHandlers(to: channel.pipeline.syncOperations, speaking: speaking, port)
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
         channel.read()
     } catch {
@@ -58,13 +53,15 @@ func fuzzHTTP(_ choices: Choices, _ traffic: Traffic, isSecure: Bool) {
         return host.deliver(to: services) || !calls.isEmpty
     }
     func settle() { while [socket.turn(), serve()].contains(true) {} }
-    let client = HTTPGenerator(choices: choices)
+    var client = HTTPGenerator(choices: choices)
     var waitCount = 0
-    if isSecure, !choices.oneIn(8) { settle() }
+    if speaking == .http2 { socket.send(HTTP2.preface + [0, 0, 0, 4, 0, 0, 0, 0, 0], readByteCount: 64) }
     while !choices.isEmpty, channel.isActive {
-        switch choices.below(isSecure ? 20 : 16) {
+        switch choices.below(speaking == .http2 ? 18 : 16) {
         case 0...9:
-            socket.send(client.next(), readByteCount: choices.pick([FuzzSocket.maxReadByteCount, 2048, 61, 7, 1]))
+            socket.send(
+                speaking == .http2 ? client.nextFrames() : client.next(),
+                readByteCount: choices.pick([FuzzSocket.maxReadByteCount, 2048, 61, 7, 1]))
         case 10: socket.isReading.toggle()
         case 11: while socket.turn() {}
         case 12: socket.closeInput()
@@ -72,10 +69,8 @@ func fuzzHTTP(_ choices: Choices, _ traffic: Traffic, isSecure: Bool) {
         case 13 where waitCount < 20:
             waitCount += 1
             channel.embeddedEventLoop.advanceTime(by: .milliseconds(600))
-        case 16: tls?.sendCloseNotification()
-        case 17: socket.sendRaw(choices.repeated(choices.bytes(maxCount: 16)))
-        case 18: channel.close(promise: nil)
-        case 19: socket.resetAfterOutput()
+        case 16: channel.close(promise: nil)
+        case 17: socket.resetAfterOutput()
         default: settle()
         }
     }
@@ -83,7 +78,6 @@ func fuzzHTTP(_ choices: Choices, _ traffic: Traffic, isSecure: Bool) {
     channel.close(promise: nil)
     channel.embeddedEventLoop.advanceTime(by: .seconds(6))
     settle()
-    tls?.finish()
     _ = try? channel.finish(acceptAlreadyClosed: true)
     assertAlways(server.isDrained && !host.hasOpenCalls, "a closed connection leaves no slot and no call")
 }
@@ -91,6 +85,8 @@ func fuzzHTTP(_ choices: Choices, _ traffic: Traffic, isSecure: Bool) {
 /// Creates the data of an HTTP client.
 private struct HTTPGenerator {
     let choices: Choices
+    /// The latest stream of HTTP/2.
+    var stream: UInt32 = 1
 
     private static let paths = [
         "/health", "/metrics", "/readyz?exclude=a&verbose", "/v3", "/v3beta/watch", "/%76%33/%", "*", "a:1",
@@ -116,6 +112,50 @@ private struct HTTPGenerator {
             default: choices.bytes(maxCount: 64)
             }
         return choices.damaged(choices.oneIn(16) ? choices.repeated(bytes) : bytes)
+    }
+
+    /// Returns frames of HTTP/2: mostly a request, or a frame for a recent stream.
+    mutating func nextFrames() -> Bytes {
+        var frames: Bytes = []
+        let recent = stream - 2 * min(stream / 2, UInt32(choices.below(3)))
+        switch choices.below(12) {
+        case 0: frames.appendReset(stream: recent, .cancel)
+        case 1:
+            frames.appendWindowUpdate(
+                stream: choices.oneIn(2) ? 0 : recent, byteCount: choices.pick([1, 600, 1 << 20]))
+        case 2: frames.appendSettings([(.initialWindowSize, choices.pick([0, 1, 100, 65_535]))])
+        case 3: frames.append(FrameHeader(.data, .endStream, stream: recent))
+        case 4:
+            let payload = choices.bytes(maxCount: 16)
+            let kind = FrameHeader.Kind(rawValue: choices.byte() % 10) ?? .unknown
+            frames.append(
+                FrameHeader(
+                    kind, .init(rawValue: choices.byte()), stream: choices.pick([0, recent]), length: payload.count))
+            frames += payload
+        default:
+            stream += 2
+            frames = streamRequest()
+        }
+        return choices.oneIn(4) ? choices.damaged(frames) : frames
+    }
+
+    private func streamRequest() -> Bytes {
+        let method = EtcdMethod(choices)
+        var block: Bytes = []
+        block.appendField(":method", choices.oneIn(4) ? choices.pick(["GET", "HEAD", "OPTIONS", "CONNECT"]) : "POST")
+        block.appendField(":scheme", "https")
+        block.appendField(":authority", "a")
+        block.appendField(":path", choices.oneIn(4) ? choices.pick(Self.paths) : method.request.path)
+        while choices.oneIn(3) {
+            let parts = choices.pick(Self.otherFields).split(separator: ": ")
+            block.appendField(parts[0].lowercased(), String(parts[1]))
+        }
+        let body = choices.oneIn(4) ? [] : Bytes(json(method).prefix(HTTP2.defaultFrameByteCount))
+        var frames: Bytes = []
+        frames.appendHeaders(block.span, stream: stream, endsStream: body.isEmpty)
+        guard !body.isEmpty else { return frames }
+        frames.append(FrameHeader(.data, choices.oneIn(8) ? [] : .endStream, stream: stream, length: body.count))
+        return frames + body
     }
 
     private func json(_ method: EtcdMethod) -> Bytes {

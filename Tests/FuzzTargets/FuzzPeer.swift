@@ -8,7 +8,7 @@ internal import Primitives
 nonisolated(unsafe) private let decoder = MessageDecoder()
 private let (remote, local) = (MemberID(0xA2), MemberID(0xA1))
 
-/// Decodes the input as data from a peer or, for TLS, from any client. The first byte selects the kind of data, the second one the chunk size of
+/// Decodes the input as data from a peer. The first byte selects the kind of data, the second one the chunk size of
 /// streams.
 func fuzzPeer(_ data: Bytes) {
     guard data.count > 1 else { return }
@@ -23,7 +23,6 @@ func fuzzPeer(_ data: Bytes) {
     case 5: peerRequests(input)
     case 6: responses(input)
     case 7: change(input)
-    case 8: clientHello(input, chunk)
     default: return
     }
 }
@@ -171,13 +170,4 @@ private func change(_ input: Bytes) {
         return
     }
     _ = try? ConfChangeContext(decoding: change.context ?? [])
-}
-
-/// Parses the start of a TLS connection, which arrives in chunks.
-private func clientHello(_ input: Bytes, _ chunk: Int) {
-    let whole = ClientHello.parse(input[...])
-    for count in stride(from: 0, to: input.count, by: chunk) {
-        let part = ClientHello.parse(input.prefix(count))
-        assertAlways(part == .incomplete || part == whole, "the chunk size does not affect the result")
-    }
 }

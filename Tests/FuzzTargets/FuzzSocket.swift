@@ -2,7 +2,7 @@ import NIOCore
 import NIOEmbedded
 import Primitives
 
-/// The first handler of an `EmbeddedChannel`. It adds the behaviour of SwiftNIO's sockets: input arrives only after a `read`,
+/// The first handler of an `EmbeddedChannel`. It adds the behaviour of a socket: input arrives only after a `read`,
 /// output waits for the client, each direction closes separately, and a failed write delivers the remaining input.
 final class FuzzSocket: ChannelOutboundHandler {
     typealias OutboundIn = IOData
@@ -18,8 +18,6 @@ final class FuzzSocket: ChannelOutboundHandler {
     /// False while the client does not read.
     var isReading = true
     private let traffic: Traffic
-    /// Nil if the connection is not encrypted.
-    private let tls: FuzzTLSClient?
     private var input: ArraySlice<UInt8> = []
     private var readByteCount = maxReadByteCount
     private var isInputClosing = false
@@ -34,33 +32,23 @@ final class FuzzSocket: ChannelOutboundHandler {
     private var unsent = ByteBuffer()
     private var promises: [EventLoopPromise<Void>] = []
 
-    init(_ traffic: Traffic, tls: FuzzTLSClient?) {
+    init(_ traffic: Traffic) {
         self.traffic = traffic
-        self.tls = tls
         channel.allowRemoteHalfClosure = true
     }
 
     // MARK: Client
 
-    /// Sends bytes, which are encrypted if the connection has TLS.
     func send(_ bytes: Bytes, readByteCount: Int) {
-        if let tls { tls.send(bytes) } else { sendRaw(bytes) }
-        sendRaw([])
+        guard !isInputClosing else { return }
+        input += bytes
+        traffic.byteCount += bytes.count
         // Thousands of tiny reads would be slow, and reach no further code.
         self.readByteCount = min(max(readByteCount, input.count / 128), Self.maxReadByteCount)
     }
 
-    /// Sends bytes as they are, behind all records of TLS.
-    func sendRaw(_ bytes: Bytes) {
-        let all = (tls?.takeRecords() ?? []) + bytes
-        guard !isInputClosing else { return }
-        input += all
-        traffic.byteCount += all.count
-    }
-
     /// Ends the client's output. A second call resets the connection, which the server notices at its next flush.
     func closeInput() {
-        sendRaw([])
         if exchange(&isInputClosing, with: true) { remainingWriteCount = 0 }
     }
 
@@ -71,7 +59,6 @@ final class FuzzSocket: ChannelOutboundHandler {
     func turn() -> Bool {
         channel.embeddedEventLoop.run()
         let hasTransmitted = transmit()
-        sendRaw([])
         let hasReceived = receive()
         channel.embeddedEventLoop.run()
         return hasTransmitted || hasReceived
@@ -79,8 +66,7 @@ final class FuzzSocket: ChannelOutboundHandler {
 
     private func transmit() -> Bool {
         guard isReading, unsent.readableBytes > 0 || !promises.isEmpty else { return false }
-        let output = exchange(&unsent, with: ByteBuffer())
-        tls?.receive(output)
+        unsent.clear()
         for promise in exchange(&promises, with: []) { promise.succeed() }
         if !channel.isWritable, channel.isActive { setWritable(true) }
         return true

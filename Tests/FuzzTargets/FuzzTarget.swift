@@ -1,4 +1,5 @@
 import AllocationCounting
+import Edge
 import Glibc
 import Primitives
 
@@ -7,7 +8,7 @@ import Primitives
 /// `Fuzz/run` searches for new inputs, and `FuzzTargetsTests` replays the stored ones.
 package enum FuzzTarget: String, CaseIterable, Sendable {
     case messages, wal, bolt, snap, peer, certificates, users
-    case gateway, http, https, yaml, index, backup, replica
+    case gateway, http, streams, yaml, index, backup, replica, http2, tls
 
     /// Creates the values that all inputs share, so that their cost is not charged to the first input.
     package func prepare() {
@@ -26,13 +27,15 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
         case .peer: fuzzPeer(input)
         case .certificates: fuzzCertificates(input)
         case .users: fuzzUsers(input)
+        case .tls: fuzzTLS(choices, traffic)
         case .gateway: fuzzGateway(choices, traffic)
-        case .http: fuzzHTTP(choices, traffic, isSecure: false)
-        case .https: fuzzHTTP(choices, traffic, isSecure: true)
+        case .http: fuzzHTTP(choices, traffic, speaking: .http1)
+        case .streams: fuzzHTTP(choices, traffic, speaking: .http2)
         case .yaml: fuzzYAML(input, traffic)
         case .index: fuzzIndex(choices, traffic)
         case .backup: fuzzBackup(choices, traffic)
         case .replica: fuzzReplica(choices, traffic)
+        case .http2: fuzzHTTP2(choices, traffic)
         }
         // A target may generate bytes that it does not send.
         return FuzzCost(
@@ -45,8 +48,10 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
     private var baseByteCount: Int {
         switch self {
         case .messages, .snap, .peer, .gateway, .http: 1 << 20
-        case .https: 2 << 20
+        case .streams: 2 << 20
+        case .http2: 4 << 20
         case .wal, .bolt, .certificates, .users, .yaml, .index: 16 << 20
+        case .tls: 4 << 20
         case .backup, .replica: 64 << 20
         }
     }

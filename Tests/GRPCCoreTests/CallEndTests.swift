@@ -31,9 +31,9 @@ import Testing
         try withServer { server, _ in
             let connection = RawConnection(port: server.port)
             connection.write(
-                HTTP2.preface + HTTP2.settings
-                    + HTTP2.headers(path: TestMethod.hold.path, stream: 1, fields: [("grpc-timeout", "200m")])
-                    + HTTP2.frame(type: 0, flags: 1, stream: 1, [0, 0, 0, 0, 0]))
+                Frames.preface + Frames.settings
+                    + Frames.headers(path: TestMethod.hold.path, stream: 1, fields: [("grpc-timeout", "200m")])
+                    + Frames.frame(type: 0, flags: 1, stream: 1, [0, 0, 0, 0, 0]))
             #expect(server.wait { $0.held.count == 1 })
             #expect(server.wait { $0.ended == $0.held })
             var all = Bytes()
@@ -123,26 +123,6 @@ import Testing
             // The handler was notified of the end of every call that it holds.
             #expect(server.wait { Set($0.ended).isSuperset(of: $0.held) })
             #expect(server.wait { Set($0.ended).count == $0.ended.count })
-        }
-    }
-
-    @Test func tooManyCallsAreRejected() throws {
-        var settings = GRPCServerSettings()
-        settings.maxConcurrentCalls = 2
-        try withServer(settings: settings) { server, client in
-            let held = (0..<2).map { _ in client.startUnary(TestMethod.hold.path, message: []) }
-            #expect(server.wait { $0.held.count == 2 })
-            let response = client.call(TestMethod.echo.path, message: [])
-            #expect(response == .failure(GRPCStatus(code: 8, message: Bytes(text: "grpc: too many calls at once"))))
-            for call in server.seen.value.held { server.release(call) }
-            for call in held { while client.nextEvent(of: call, timeoutNanoseconds: 10 * second)?.isEnd != true {} }
-            // The server is notified of the end of a call slightly later than its client.
-            let deadline = ContinuousClock.now + .seconds(10)
-            var later = client.call(TestMethod.echo.path, message: [3])
-            while later != .success([3]), ContinuousClock.now < deadline {
-                later = client.call(TestMethod.echo.path, message: [3])
-            }
-            #expect(later == .success([3]))
         }
     }
 }

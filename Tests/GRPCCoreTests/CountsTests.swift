@@ -1,4 +1,5 @@
 import GRPCCore
+import HTTP2Filter
 import Metrics
 import Primitives
 import Testing
@@ -41,7 +42,7 @@ import Testing
 
     @Test func rejectedCallsAreNotCounted() throws {
         var settings = GRPCServerSettings()
-        settings.maxReceiveMessageByteCount = 1000
+        settings.http2.maxMessageByteCount = 1000
         try withServer(settings: settings) { server, client in
             _ = client.call(TestMethod.echo.path, message: Bytes(repeating: 1, count: 1001))
             _ = client.call("/test.Test/Nonsense", message: [1])

@@ -1,4 +1,5 @@
 import GRPCCore
+import HTTP2Filter
 import Primitives
 import Testing
 
@@ -15,9 +16,9 @@ import Testing
     @Test func tooManyPingsWithoutACall() throws {
         try withServer { server, _ in
             let connection = RawConnection(port: server.port)
-            connection.write(HTTP2.preface + HTTP2.settings)
+            connection.write(Frames.preface + Frames.settings)
             // The core allows further pings after its own first frames.
-            for _ in 0..<10 { connection.write(HTTP2.ping) }
+            for _ in 0..<10 { connection.write(Frames.ping) }
             #expect(readUntilClosed(connection).contains(Self.tooManyPings))
         }
     }
@@ -26,9 +27,9 @@ import Testing
         try withServer { server, _ in
             let connection = RawConnection(port: server.port)
             connection.write(
-                HTTP2.preface + HTTP2.settings + HTTP2.headers(path: TestMethod.stream.path, stream: 1))
+                Frames.preface + Frames.settings + Frames.headers(path: TestMethod.stream.path, stream: 1))
             #expect(server.wait { $0.opened.count == 1 })
-            for _ in 0..<5 { connection.write(HTTP2.ping) }
+            for _ in 0..<5 { connection.write(Frames.ping) }
             #expect(readUntilClosed(connection).contains(Self.tooManyPings))
             #expect(server.wait { $0.ended == $0.opened })
         }
@@ -36,13 +37,13 @@ import Testing
 
     @Test func infrequentPingsAreAllowed() throws {
         var settings = GRPCServerSettings()
-        settings.keepaliveMinTimeMilliseconds = 0
+        settings.http2.keepaliveMinNanoseconds = 0
         try withServer(settings: settings) { server, _ in
             let connection = RawConnection(port: server.port)
             connection.write(
-                HTTP2.preface + HTTP2.settings + HTTP2.headers(path: TestMethod.stream.path, stream: 1))
+                Frames.preface + Frames.settings + Frames.headers(path: TestMethod.stream.path, stream: 1))
             #expect(server.wait { $0.opened.count == 1 })
-            for _ in 0..<5 { connection.write(HTTP2.ping) }
+            for _ in 0..<5 { connection.write(Frames.ping) }
             var all = Bytes()
             while let more = connection.read(timeoutMilliseconds: 500) {
                 if more.isEmpty { break }
@@ -55,12 +56,12 @@ import Testing
 
     @Test func theServerDisconnectsAClientThatIgnoresPings() throws {
         var settings = GRPCServerSettings()
-        settings.keepaliveIntervalMilliseconds = 200
-        settings.keepaliveTimeoutMilliseconds = 200
+        settings.http2.keepaliveIntervalNanoseconds = second / 5
+        settings.http2.keepaliveTimeoutNanoseconds = second / 5
         try withServer(settings: settings) { server, _ in
             let connection = RawConnection(port: server.port)
             connection.write(
-                HTTP2.preface + HTTP2.settings + HTTP2.headers(path: TestMethod.stream.path, stream: 1))
+                Frames.preface + Frames.settings + Frames.headers(path: TestMethod.stream.path, stream: 1))
             #expect(server.wait { $0.opened.count == 1 })
             #expect(server.wait { $0.ended == $0.opened })
         }
@@ -68,7 +69,7 @@ import Testing
 
     @Test func streamsBeyondTheLimitWait() throws {
         var settings = GRPCServerSettings()
-        settings.maxConcurrentStreams = 2
+        settings.http2.maxConcurrentStreams = 2
         try withServer(settings: settings) { server, client in
             let calls = (0..<3).map { _ in client.startUnary(TestMethod.hold.path, message: []) }
             #expect(server.wait { $0.held.count == 2 })

@@ -37,8 +37,8 @@ import Testing
         if !isClosed { settings.loanTimeoutNanoseconds = 200_000_000 }
         try withServer(settings: settings) { server, _ in
             let connection = RawConnection(port: server.port)
-            connection.write(HTTP2.preface + HTTP2.settings + HTTP2.headers(path: TestMethod.hold.path, stream: 1))
-            connection.write(HTTP2.frame(type: 0, flags: 1, stream: 1, [0, 0, 0, 0, 0]))
+            connection.write(Frames.preface + Frames.settings + Frames.headers(path: TestMethod.hold.path, stream: 1))
+            connection.write(Frames.frame(type: 0, flags: 1, stream: 1, [0, 0, 0, 0, 0]))
             try respond(server)
             if isClosed {
                 usleep(100_000)

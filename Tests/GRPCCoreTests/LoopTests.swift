@@ -1,5 +1,7 @@
+import Edge
 import GRPCCore
 import Glibc
+import HTTP2Filter
 import Primitives
 import Testing
 
@@ -8,26 +10,26 @@ import Testing
     @Test func aWakeEndsASleepingPoll() throws {
         let server = try GRPCServer(methods: [], settings: .init())
         let handler = TestHandler(server: server, seen: Mutexed(Seen()))
-        let waker = server.waker
+        let poller = server.poller
         let start = clock()
         runOnThread {
             usleep(50_000)
-            waker.wake()
+            poller.wake()
         }
         server.poll(handler, timeoutNanoseconds: 60 * second)
         #expect(clock() - start < 10 * second)
         server.close()
-        waker.wake()
+        poller.wake()
     }
 
     @Test func repeatedWakesAreCombined() throws {
         let server = try GRPCServer(methods: [], settings: .init())
         let handler = TestHandler(server: server, seen: Mutexed(Seen()))
-        for _ in 0..<1000 { server.waker.wake() }
-        #expect(server.poll(handler, timeoutNanoseconds: second) == 1)
-        #expect(server.poll(handler, timeoutNanoseconds: 1_000_000) == 0)
-        server.waker.wake()
-        #expect(server.poll(handler, timeoutNanoseconds: second) == 1)
+        for _ in 0..<1000 { server.poller.wake() }
+        server.poll(handler, timeoutNanoseconds: 60 * second)
+        let start = clock()
+        server.poll(handler, timeoutNanoseconds: second / 10)
+        #expect(clock() - start >= second / 10)
         server.close()
     }
 
@@ -50,7 +52,9 @@ import Testing
 
     /// Idle streams do not delay other calls, and each of them still receives its messages.
     @Test func thousandsOfSilentStreams() throws {
-        try withServer { server, client in
+        var settings = GRPCServerSettings()
+        settings.http2.maxSilentCallCount = 2000
+        try withServer(settings: settings) { server, client in
             let calls = (0..<2000).map { _ in client.openStream(TestMethod.stream.path) }
             #expect(server.wait { $0.opened.count == 2000 })
             for number in 0..<100 {
@@ -65,10 +69,10 @@ import Testing
         }
     }
 
-    /// After the first completion a poll only takes the 16 requests that the core was asked for beforehand.
+    /// A poll reads the clock after every 16 requests.
     @Test func aPollHandlesALimitedNumberOfCalls() throws {
         var settings = GRPCServerSettings()
-        settings.maxCompletionsPerPoll = 1
+        settings.turnNanoseconds = 0
         try withServer(settings: settings) { server, client in
             let calls = (0..<50).map { client.startUnary(TestMethod.echo.path, message: [UInt8($0)]) }
             for (number, call) in calls.enumerated() {
@@ -137,9 +141,10 @@ import Testing
         for _ in 0..<20 {
             let server = try GRPCServer(methods: TestMethod.methods, settings: .init())
             let handler = TestHandler(server: server, seen: Mutexed(Seen()))
-            let acceptor = try Acceptor(settings: .init(), ports: [server.connectionPort])
-            let port = try acceptor.listen(on: ListenAddress(host: "127.0.0.1", port: 0))
-            try acceptor.start()
+            let acceptor = try Acceptor(name: "acceptor", settings: .init(), budget: DescriptorBudget(.clients))
+            let port = try acceptor.listen(
+                on: ListenAddress(host: "127.0.0.1", port: 0), serving: .init(grpc: [server.connectionPort.sink()]))
+            acceptor.start()
             let client = GRPCClientChannel(ListenAddress(host: "127.0.0.1", port: port))
             let call = client.startUnary(TestMethod.hold.path, message: [])
             let stream = client.openStream(TestMethod.stream.path)
@@ -162,12 +167,13 @@ import Testing
 
     @Test func aConnectionAfterTheShutdownIsClosed() throws {
         let server = try GRPCServer(methods: [], settings: .init())
-        let acceptor = try Acceptor(settings: .init(), ports: [server.connectionPort])
-        let port = try acceptor.listen(on: ListenAddress(host: "127.0.0.1", port: 0))
-        try acceptor.start()
+        let acceptor = try Acceptor(name: "acceptor", settings: .init(), budget: DescriptorBudget(.clients))
+        let port = try acceptor.listen(
+            on: ListenAddress(host: "127.0.0.1", port: 0), serving: .init(grpc: [server.connectionPort.sink()]))
+        acceptor.start()
         server.close()
         let connection = RawConnection(port: port)
-        connection.write(HTTP2.preface)
+        connection.write(Frames.preface)
         #expect(connection.readToEnd() == [])
         acceptor.close()
     }

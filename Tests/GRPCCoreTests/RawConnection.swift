@@ -51,7 +51,7 @@ final class RawConnection {
 }
 
 /// Creates HTTP/2 frames.
-enum HTTP2 {
+enum Frames {
     static let preface = Bytes(text: "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
     static let settings = frame(type: 4, flags: 0, stream: 0, [])
     static let ping = frame(type: 6, flags: 0, stream: 0, Bytes(repeating: 1, count: 8))

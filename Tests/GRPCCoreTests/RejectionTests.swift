@@ -106,14 +106,14 @@ import Testing
     @Test func invalidCompressedMessages() throws {
         try withServer { server, client in
             let connection = RawConnection(port: server.port)
-            connection.write(HTTP2.preface + HTTP2.settings)
+            connection.write(Frames.preface + Frames.settings)
             for (stream, payload): (UInt32, Bytes) in [
                 (1, [1, 2, 3]), (3, []), (5, [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 3, 0x4b]),
             ] {
                 let message = [1, 0, 0, 0, UInt8(payload.count)] + payload
                 connection.write(
-                    HTTP2.headers(path: TestMethod.echo.path, stream: stream, fields: [("grpc-encoding", "gzip")])
-                        + HTTP2.frame(type: 0, flags: 1, stream: stream, message))
+                    Frames.headers(path: TestMethod.echo.path, stream: stream, fields: [("grpc-encoding", "gzip")])
+                        + Frames.frame(type: 0, flags: 1, stream: stream, message))
             }
             var all = Bytes()
             while let more = connection.read(timeoutMilliseconds: 500), !more.isEmpty { all += more }

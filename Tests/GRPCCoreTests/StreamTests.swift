@@ -1,5 +1,6 @@
 import GRPCCore
 import Glibc
+import HTTP2Filter
 import Primitives
 import Testing
 
@@ -180,7 +181,7 @@ import Testing
     /// The handler must be notified that a stream ended because of a message above the size limit.
     @Test func anOversizedMessageEndsAStream() throws {
         var settings = GRPCServerSettings()
-        settings.maxReceiveMessageByteCount = 1000
+        settings.http2.maxMessageByteCount = 1000
         try withServer(settings: settings) { server, client in
             let call = client.openStream(TestMethod.stream.path)
             client.send(call, message: Bytes(repeating: 1, count: 1001))

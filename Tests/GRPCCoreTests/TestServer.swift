@@ -1,3 +1,4 @@
+import Edge
 import GRPCCore
 import Glibc
 import Primitives
@@ -9,14 +10,23 @@ final class TestServer: Sendable {
     typealias Job = @Sendable (GRPCServer, TestHandler) -> Void
 
     private struct Started: Sendable {
-        let waker: GRPCWaker
+        let poller: Poller
         let acceptor: Acceptor
         let port: UInt16
     }
 
+    /// The core moves the bytes of all its clients only while some thread polls it. Tests often wait for the server instead.
+    private static let drivesClients: Bool = {
+        runOnThread {
+            let idle = GRPCClientChannel(ListenAddress(host: "127.0.0.1", port: 1))
+            while true { idle.poll(timeoutNanoseconds: 60 * second) { _, _ in } }
+        }
+        return true
+    }()
+
     let seen = Mutexed(Seen())
     let port: UInt16
-    let waker: GRPCWaker
+    let poller: Poller
     let acceptor: Acceptor
     /// Number of finished calls of `poll`.
     let rounds: Mutexed<Int>
@@ -24,21 +34,23 @@ final class TestServer: Sendable {
     private let mustStop: Mutexed<UInt64?>
     private let hasStopped: Mutexed<Bool>
 
-    init(settings: GRPCServerSettings = .init(), acceptorSettings: AcceptorSettings = .init()) throws {
+    init(settings: GRPCServerSettings = .init()) throws {
+        precondition(Self.drivesClients)
         let seen = seen
         let jobs = Mutexed<[Job]>([])
         let rounds = Mutexed(0)
         let mustStop = Mutexed<UInt64?>(nil)
         let hasStopped = Mutexed(false)
-        let started = Mutexed<Result<Started, GRPCError>?>(nil)
+        let started = Mutexed<Result<Started, any Error>?>(nil)
         runOnThread {
             let server: GRPCServer
-            do throws(GRPCError) {
+            do {
                 server = try GRPCServer(methods: TestMethod.methods, settings: settings)
-                let acceptor = try Acceptor(settings: acceptorSettings, ports: [server.connectionPort])
-                let port = try acceptor.listen(on: ListenAddress(host: "127.0.0.1", port: 0))
-                try acceptor.start()
-                started.update { $0 = .success(Started(waker: server.waker, acceptor: acceptor, port: port)) }
+                let acceptor = try Acceptor(name: "acceptor", settings: .init(), budget: DescriptorBudget(.clients))
+                let port = try acceptor.listen(
+                    on: ListenAddress(host: "127.0.0.1", port: 0), serving: .init(grpc: [server.connectionPort.sink()]))
+                acceptor.start()
+                started.update { $0 = .success(Started(poller: server.poller, acceptor: acceptor, port: port)) }
             } catch {
                 started.update { $0 = .failure(error) }
                 return
@@ -55,7 +67,7 @@ final class TestServer: Sendable {
                 runJobs()
             }
             server.drain(handler, timeoutNanoseconds: mustStop.value ?? 0, round: runJobs)
-            server.waker.wake()
+            server.poller.close()
             hasStopped.update { $0 = true }
         }
         self.jobs = jobs
@@ -64,7 +76,7 @@ final class TestServer: Sendable {
         self.rounds = rounds
         while started.value == nil { usleep(1000) }
         let result = try started.value!.get()
-        waker = result.waker
+        poller = result.poller
         acceptor = result.acceptor
         port = result.port
     }
@@ -74,7 +86,7 @@ final class TestServer: Sendable {
     /// Runs a job on the loop's thread.
     func run(_ job: @escaping Job) {
         jobs.update { $0.append(job) }
-        waker.wake()
+        poller.wake()
     }
 
     /// Runs a job on the loop's thread and waits until it is done.
@@ -95,7 +107,7 @@ final class TestServer: Sendable {
     func beginStop(drainNanoseconds: UInt64) {
         acceptor.close()
         mustStop.update { $0 = drainNanoseconds }
-        waker.wake()
+        poller.wake()
     }
 
     /// Stops the server and waits until all resources are released.
@@ -120,10 +132,10 @@ final class TestServer: Sendable {
 
 /// Runs a function with a server and a client, and closes both afterwards.
 func withServer(
-    settings: GRPCServerSettings = .init(), acceptorSettings: AcceptorSettings = .init(),
+    settings: GRPCServerSettings = .init(),
     _ body: (TestServer, GRPCClientChannel) throws -> Void
 ) throws {
-    let server = try TestServer(settings: settings, acceptorSettings: acceptorSettings)
+    let server = try TestServer(settings: settings)
     let client = GRPCClientChannel(server.address)
     defer {
         client.close()

@@ -22,10 +22,10 @@ import Testing
         let connection = RawConnection(port: server.port)
         let message = [0, 0, 0, 0, UInt8(size.count)] + size
         let calls = streams.flatMap { stream in
-            HTTP2.headers(path: TestMethod.zeros.path, stream: stream)
-                + HTTP2.frame(type: 0, flags: 1, stream: stream, message)
+            Frames.headers(path: TestMethod.zeros.path, stream: stream)
+                + Frames.frame(type: 0, flags: 1, stream: stream, message)
         }
-        connection.write(HTTP2.preface + HTTP2.settings + calls)
+        connection.write(Frames.preface + Frames.settings + calls)
         #expect(server.wait { $0.messages >= streams.count })
         return connection
     }
@@ -48,10 +48,10 @@ import Testing
             let hostile = requestMuch(server, streams: [1, 3, 5, 7])
             usleep(150_000)
             #expect(call(client, size) == .success(Self.size))
-            // The calls end with RST_STREAM, after a part of the first response.
+            // Each call has headers and trailers, after a part of the first response.
             var received = Bytes()
             while let more = hostile.read(timeoutMilliseconds: 200), !more.isEmpty { received += more }
-            #expect(HTTP2.frames(received).count { $0.type == 3 } == 4)
+            #expect(Frames.frames(received).count { $0.type == 1 } == 8)
         }
     }
 

@@ -23,11 +23,23 @@ import Testing
     }
 
     @Test func aSubtreeWithoutSlashIsRedirected() {
-        #expect(match("/c") == "301 Location: /c/")
+        #expect(match("/c") == "307 Location: /c/")
         guard case .response(let get) = table.match(HTTPRequest(method: "GET", path: "/c")),
             case .response(let post) = table.match(HTTPRequest(method: "POST", path: "/c"))
         else { return #expect(Bool(false)) }
-        #expect(get.body.text == "<a href=\"/c/\">Moved Permanently</a>.\n\n" && post.body.isEmpty)
+        #expect(get.body.text == "<a href=\"/c/\">Temporary Redirect</a>.\n\n" && post.body.isEmpty)
+    }
+
+    @Test(arguments: [
+        ("//a", "/a"), ("/x/../a?q=%20&r", "/a?q=%20&r"), ("/./a/", "/a/"), ("/..", "/"), ("/a/.?", "/a"),
+        ("//other.example/a", "/other.example/a"), ("//\\a%20", "/%5Ca%2520"),
+    ])
+    func aPathIsRedirectedToItsCanonicalForm(target: String, location: String) throws {
+        guard case .response(let response) = table.match(try #require(HTTPRequest(method: "GET", target: target)))
+        else {
+            return #expect(Bool(false))
+        }
+        #expect(response.status == 307 && response.fields.value(of: "Location") == location)
     }
 
     @Test func otherMethodsAreRejected() {

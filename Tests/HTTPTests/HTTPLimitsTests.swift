@@ -181,27 +181,22 @@ import Testing
         }
     }
 
-    @Test func connectionsAreLimited() throws {
+    @Test func aNewConnectionReplacesTheOneThatHasWaitedLongest() throws {
         var settings = HTTPServerSettings()
-        settings.maxConnectionCount = 2
+        settings.maxConnectionCount = 3
         try withServer(settings) { server in
-            let clients = (0..<2).map { _ in server.client() }
-            for client in clients {
-                client.write(get)
-                #expect(client.message() != nil)
+            let busy = server.client()
+            busy.write("GET /health HTTP/1.1\r\nHost: x\r\n\r\n")
+            #expect(server.waitForRequests())
+            let clients = (0..<3).map { _ in server.client() }
+            for index in [0, 1, 0, 2] {
+                clients[index].write(get)
+                #expect(clients[index].message() != nil)
             }
-            let third = server.client()
-            third.write(get)
-            #expect(third.isClosed())
-            clients[0].write("GET /version HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
-            #expect(clients[0].message() != nil)
-            clients[0].endWriting()
-            #expect(
-                wait {
-                    let next = server.client()
-                    next.write("GET /version HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
-                    return next.message() != nil
-                })
+            #expect(clients[1].isClosed())
+            #expect(clients[0].isSilent() && busy.isSilent())
+            server.respondToAll()
+            #expect(busy.message() != nil)
         }
     }
 

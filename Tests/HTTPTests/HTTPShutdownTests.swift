@@ -44,6 +44,5 @@ import Testing
 
     @Test func anUnusedServerCloses() throws {
         try TestServer().stop()
-        HTTPServer().close()
     }
 }

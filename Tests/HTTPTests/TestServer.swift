@@ -1,4 +1,4 @@
-import GRPCCore
+import Edge
 import Glibc
 import HTTPMessages
 import Primitives
@@ -28,7 +28,7 @@ final class TestServer {
     let streams = Mutexed(StreamState())
     let exchanges = Mutexed<[HTTPExchange]>([])
     let events = Mutexed<[HTTPExchange.Event]>([])
-    private let grpc: GRPCServer
+    private let thread: PollerThread
     private let acceptor: Acceptor
 
     static let versionBody = #"{"etcdserver":"3.6.14","etcdcluster":"not_decided","storage":"unknown"}"#
@@ -43,7 +43,8 @@ final class TestServer {
 
     init(_ settings: HTTPServerSettings = HTTPServerSettings(), _ access: HTTPAccess? = HTTPAccess()) throws {
         let (pending, streams, exchanges, events) = (pending, streams, exchanges, events)
-        http = HTTPServer(settings: settings)
+        thread = try PollerThread(name: "http")
+        http = HTTPServer(settings: settings, on: thread.poller)
         let webSockets = WebSocketPort(maxMessageByteCount: 1000) { request in
             guard request.path != "/version" else { return nil }
             return .init(isStream: request.path == "/stream", request: request) { exchange in
@@ -67,12 +68,10 @@ final class TestServer {
                 }
             }
         }
-        grpc = try GRPCServer(methods: [], settings: .init())
-        acceptor = try Acceptor(settings: .init(), ports: [grpc.connectionPort])
+        acceptor = try Acceptor(name: "acceptor", settings: .init(), budget: DescriptorBudget(.clients))
         self.port = try acceptor.listen(
-            on: ListenAddress(host: "127.0.0.1", port: 0),
-            serving: AcceptedProtocols(servesGRPC: true, sink: http.sink(port)))
-        try acceptor.start()
+            on: ListenAddress(host: "127.0.0.1", port: 0), serving: .init(http: http.sink(port)))
+        acceptor.start()
     }
 
     func client() -> RawConnection { RawConnection(port: port) }
@@ -96,7 +95,7 @@ final class TestServer {
     func stop() {
         acceptor.close()
         http.close()
-        grpc.close()
+        thread.stop()
     }
 }
 

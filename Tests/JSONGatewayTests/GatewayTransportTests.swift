@@ -111,6 +111,25 @@ private final class TestHandler: CallHandler {
         #expect(parts() == [#"404 {"code":5,"message":"etcdserver: requested lease not found"}"#])
     }
 
+    @Test func aFullQueueRejectsInputAndKeepsOtherEvents() throws {
+        _ = try open("watch", "", number: 1, receivesMessages: true)
+        var queue = GatewayQueue()
+        var count = 0
+        for number in 2...UInt64(GatewayQueue.maxByteCount / GatewayQueue.requestByteCount + 2) {
+            queue.append(.opened(try #require(gateway.open("kv/range", "{}", number: number))))
+            let rejections = parts().map { $0.prefix(3) }
+            if rejections.isEmpty { count += 1 } else { #expect(rejections == ["429"]) }
+        }
+        #expect((4000...4096).contains(count))
+        queue.append(.received(1, [[]]))
+        queue.append(.closed(2))
+        while let event = queue.next() { transport.deliver(event, to: handler) }
+        #expect(handler.log == ["opened"] + Array(repeating: "unary 0", count: count) + ["ended", "ended"])
+        #expect(parts().map { $0.prefix(3) } == ["429"])
+        queue.append(.opened(try #require(gateway.open("kv/range", "{}"))))
+        #expect(!queue.isEmpty)
+    }
+
     @Test func otherCallsAreForwarded() {
         let call = CallID(index: 3, generation: 0)
         transport.respond(to: call, prefix: RawSpan(), body: [])

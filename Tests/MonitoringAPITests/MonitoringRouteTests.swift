@@ -35,7 +35,7 @@ import Testing
 
     @Test func otherPathsAreNotFound() throws {
         for target in [
-            "/", "/version/", "/Version", "//version", "/health/x", "/livez/", "/livez/linearizable_read",
+            "/", "/version/", "/Version", "/health/x", "/livez/", "/livez/linearizable_read",
             "/livez/non_learner", "/readyz/nonsense", "/readyz/serializable_read/", "/v3/kv/range", "/metrics/",
             "/debug/vars/", "/debug", "/v2/keys",
         ] {

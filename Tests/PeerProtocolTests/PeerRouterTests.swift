@@ -56,7 +56,7 @@ import Testing
         #expect(response(decide("GET", "/raft/stream/msgapp/a2", to: "a2")) == "412 to field mismatch\n")
         #expect(response(decide("GET", "/raft/stream/msgapp/a2", to: "")) == "412 to field mismatch\n")
         #expect(response(decide("GET", "/raft/stream/other/zz", cluster: "1")) == "412 cluster ID mismatch\n")
-        #expect(response(decide("GET", "/raft/stream")) == "301 <a href=\"/raft/stream/\">Moved Permanently</a>.\n\n")
+        #expect(response(decide("GET", "/raft/stream")) == "307 <a href=\"/raft/stream/\">Temporary Redirect</a>.\n\n")
     }
 
     @Test func responsesToStreamsIdentifyTheMember() {

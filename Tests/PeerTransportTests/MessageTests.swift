@@ -1,3 +1,4 @@
+import Edge
 import EtcdMessages
 import Glibc
 import Metrics
@@ -56,7 +57,7 @@ import Testing
         #expect(a.waitForConnection(to: b))
         b.transport.setPeers([a.peer], removed: [MemberID(0xA9)])
         // Waits until the transport has updated its members.
-        try b.transport.loop.submit {}.wait()
+        try b.thread.poller.submit {}.wait()
         var removed = a.message(.vote, to: b)
         removed.from = 0xA9
         a.transport.send([removed, a.message(.snap, to: b), a.message(.vote, to: b)])

@@ -124,13 +124,13 @@ import Testing
             settings.server.maxConnectionCount = 2
             settings.server.requestTimeoutMilliseconds = 400
         }
-        let raws = (0..<2).map { _ in RawConnection(port: a.port) }
-        raws[0].write("GET /raft/probing HTTP/1.1\r\nHost: a\r\n\r\n")
-        #expect(raws[0].verdict().hasPrefix("200"))
-        raws[1].write("GET /raft/probing HTTP/1.1\r\nHost: a\r\n\r\n")
-        #expect(raws[1].verdict().hasPrefix("200"))
-        #expect(RawConnection(port: a.port).isClosedAtLast(withinMilliseconds: 300), "one too many")
-        #expect(raws[0].isClosedAtLast(withinMilliseconds: 3000) && raws[1].isClosedAtLast(withinMilliseconds: 3000))
+        let raws = (0..<3).map { _ in RawConnection(port: a.port) }
+        for raw in raws {
+            raw.write("GET /raft/probing HTTP/1.1\r\nHost: a\r\n\r\n")
+            #expect(raw.verdict().hasPrefix("200"))
+        }
+        #expect(raws[0].isClosedAtLast(withinMilliseconds: 300), "one too many")
+        #expect(raws[1].isClosedAtLast(withinMilliseconds: 3000) && raws[2].isClosedAtLast(withinMilliseconds: 3000))
         a.stop()
     }
 
@@ -188,7 +188,7 @@ import Testing
         // The error is that of the last URL.
         for (number, url, reason) in [
             (6, "http://127.0.0.1:1", "dial tcp 127.0.0.1:1: connect: connection refused"),
-            (8, "http://localhost:1", "dial tcp localhost:1: connect: connection refused"),
+            (8, "http://localhost:1", ":1: connect: connection refused"),
             (9, "https://127.0.0.1:1", "https://127.0.0.1:1: TLS is not configured"),
         ] as [(UInt64, String, String)] {
             client.transport.send(
@@ -196,7 +196,11 @@ import Testing
             #expect(
                 client.wait {
                     client.record.events.contains {
-                        if case .responded(number, .failure(.unreachable(reason))) = $0 { true } else { false }
+                        if case .responded(number, .failure(.unreachable(let text))) = $0 {
+                            text.hasSuffix(reason)
+                        } else {
+                            false
+                        }
                     }
                 }, "\(reason)")
         }

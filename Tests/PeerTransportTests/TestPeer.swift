@@ -1,9 +1,10 @@
 import BoltStore
+import Edge
 import Environment
 import EtcdMessages
-import GRPCCore
 import Glibc
 import HTTPMessages
+import NIOCore
 import Node
 import PeerProtocol
 import Platform
@@ -21,6 +22,7 @@ final class TestPeer {
     let disk: SimulatedDisk
     let port: Int
     let record: Record
+    let thread: PollerThread
     private var isStopped = false
 
     static let cluster = ClusterID(0xC1)
@@ -77,15 +79,19 @@ final class TestPeer {
         settings.probeMilliseconds = 50
         settings.log = { record.note($0) }
         adjust(&settings)
+        thread = try PollerThread(name: "peer")
         let box = Mutex<PeerTransport?>(nil)
         let shared = Shared(box)
-        let transport = PeerTransport(settings: settings) { event in
+        let sink: @Sendable (PeerEvent) -> Void = { [poller = thread.poller] event in
             record.note(event)
             if case .call(let call) = event { respond(call) }
             if processesMessages, case .messages(_, let byteCount) = event {
-                shared.transport.withLock { $0 }?.processed(byteCount: byteCount)
+                poller.enqueue { shared.transport.withLock { $0 }?.processed(byteCount: byteCount) }
             }
         }
+        let transport = try thread.poller.submit { [settings, poller = thread.poller] in
+            try PeerTransport(settings: settings, on: poller, sink: sink)
+        }.wait()
         self.transport = transport
         shared.transport.withLock { $0 = transport }
         self.port = try transport.listen(on: .tcp(host: "127.0.0.1", port: UInt16(port)))
@@ -107,6 +113,7 @@ final class TestPeer {
         guard !isStopped else { return }
         isStopped = true
         transport.stop()
+        thread.stop()
     }
 
     var url: Bytes { Bytes(text: "http://127.0.0.1:\(port)") }

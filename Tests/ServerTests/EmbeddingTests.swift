@@ -1,3 +1,4 @@
+import Edge
 import EtcdClient
 import EtcdMessages
 import Foundation

@@ -1,6 +1,5 @@
 import Environment
 import EtcdMessages
-import GRPCCore
 import Glibc
 import Logging
 import Primitives
@@ -15,14 +14,12 @@ import WriteAheadLog
 @Suite struct LogThreadTests {
     /// Writes entries on the log thread with a disk fault. Returns the events that the loop receives.
     private func events(_ fault: DiskFault, atNext operation: DiskOperation) throws -> [LoopEvent] {
-        let server = try GRPCServer(methods: [], settings: GRPCServerSettings())
-        defer { server.close() }
         let disk = SimulatedDisk()
         var settings = WALSettings()
         settings.segmentByteCount = 4096
         let writer = try WALWriter.create(disk: disk, directory: "/wal", metadata: WALMetadata(), settings: settings)
         disk.inject(fault, atNext: operation)
-        let mailbox = LoopMailbox(wake: server.waker.wake)
+        let mailbox = LoopMailbox(wake: {})
         let thread = LogThread(
             writer: writer, disk: disk, mailbox: mailbox, clock: SimulatedClock(),
             logger: Logger(label: "test"))

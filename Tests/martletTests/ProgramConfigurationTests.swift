@@ -1,6 +1,8 @@
 import ClientAPI
+import Edge
 import GRPCCore
 import HTTP
+import HTTP2Filter
 import Logging
 import Node
 import Primitives
@@ -43,7 +45,7 @@ import Testing
         #expect(configuration.server.node.requestTimeoutNanoseconds == 7_000_000_000)
         #expect(configuration.server.node.snapshotEntryCount == 10_000 && configuration.server.node.maxWALCount == 5)
         #expect(configuration.server.services.quotaByteCount == 2_147_483_648)
-        #expect(configuration.server.grpc.maxReceiveMessageByteCount == 1_572_864 + 512 * 1024)
+        #expect(configuration.server.grpc.http2.maxMessageByteCount == 1_572_864 + 512 * 1024)
         #expect(configuration.notes.count == 4)
     }
 
@@ -303,7 +305,8 @@ import Testing
     @Test func smallValuesHaveEtcdsMeaning() throws {
         let server = try configuration(["--auth-token-ttl=0", "--grpc-keepalive-interval=1ms"]).server
         #expect(
-            server.node.tokenLifetimeNanoseconds == 300_000_000_000 && server.grpc.keepaliveIntervalMilliseconds == 1000
+            server.node.tokenLifetimeNanoseconds == 300_000_000_000
+                && server.grpc.http2.keepaliveIntervalNanoseconds == 1_000_000_000
         )
     }
 

@@ -9,6 +9,8 @@ package struct HTTPRequest: Hashable, Sendable {
     package let query: HTTPQuery
     /// The host of the request target if it is an absolute URL. It takes precedence over the `Host` header.
     package private(set) var targetHost: String?
+    /// The path without empty, `.` and `..` segments, followed by the query; nil if the path has no such segments.
+    package private(set) var canonicalTarget: String?
     package let fields: [HTTPField]
     /// The body; empty if the request's handler does not need it.
     package var body: Bytes = []
@@ -42,6 +44,21 @@ package struct HTTPRequest: Hashable, Sendable {
         self.path = path
         self.fields = fields
         query = HTTPQuery(mark.map { String(rest[rest.index(after: $0)...]) } ?? "")
+        if let cleaned = Self.cleaned(rest[..<(mark ?? rest.endIndex)]) {
+            let query = rest[(mark ?? rest.endIndex)...]
+            canonicalTarget = PercentEncoding.encode(path: cleaned) + (query == "?" ? "" : query)
+        }
+    }
+
+    /// Returns a path without empty, `.` and `..` segments; nil if it has none. A final slash is kept.
+    private static func cleaned(_ path: Substring) -> Bytes? {
+        let (slash, dot) = (UInt8(ascii: "/"), UInt8(ascii: "."))
+        var segments: [Substring.UTF8View] = []
+        for segment in path.utf8.split(separator: slash) where !segment.elementsEqual([dot]) {
+            if segment.elementsEqual([dot, dot]) { _ = segments.popLast() } else { segments.append(segment) }
+        }
+        let result = segments.flatMap { [slash] + $0 } + (segments.isEmpty || path.utf8.last == slash ? [slash] : [])
+        return result.elementsEqual(path.utf8) ? nil : result
     }
 
     /// Returns all values of a header field, in order. The name is not case-sensitive.

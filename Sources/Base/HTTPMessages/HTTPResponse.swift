@@ -65,13 +65,15 @@ extension HTTPResponse {
         error(405, "Method Not Allowed", fields: allowed.map { [HTTPField("Allow", $0)] } ?? [])
     }
 
-    /// The response of Go's `ServeMux` to the path of a subtree without the trailing slash.
-    static func moved(to path: String, method: String) -> HTTPResponse {
-        let location = HTTPField("Location", path)
-        guard method == "GET" || method == "HEAD" else { return HTTPResponse(301, fields: [location]) }
-        let page = method == "GET" ? "<a href=\"\(path)\">Moved Permanently</a>.\n\n" : ""
+    /// The redirection of Go's `ServeMux` to the canonical form of a path.
+    static func redirect(to target: String, method: String) -> HTTPResponse {
+        let location = HTTPField("Location", target)
+        guard method == "GET" || method == "HEAD" else { return HTTPResponse(307, fields: [location]) }
+        let entities = [("&", "&amp;"), ("<", "&lt;"), (">", "&gt;"), ("\"", "&#34;"), ("'", "&#39;")]
+        let link = entities.reduce(target) { $0.replacing($1.0, with: $1.1) }
+        let page = method == "GET" ? "<a href=\"\(link)\">Temporary Redirect</a>.\n\n" : ""
         return HTTPResponse(
-            301, fields: [location, HTTPField("Content-Type", "text/html; charset=utf-8")], body: Bytes(text: page))
+            307, fields: [location, HTTPField("Content-Type", "text/html; charset=utf-8")], body: Bytes(text: page))
     }
 
     /// Returns the response of Go's HTTP server to an invalid request. It closes the connection.

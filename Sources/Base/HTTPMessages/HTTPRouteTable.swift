@@ -42,10 +42,11 @@ package struct HTTPRouteTable<Route: Sendable>: Sendable {
     }
 
     package func match(_ request: HTTPRequest) -> Match {
+        if let target = request.canonicalTarget { return .response(.redirect(to: target, method: request.method)) }
         let path = request.path
         guard let entry = exact[path] ?? subtrees.first(where: { path.hasPrefix($0.path) }) else {
             let isSubtree = exact[path + "/"] != nil
-            return .response(isSubtree ? .moved(to: path + "/", method: request.method) : .notFound)
+            return .response(isSubtree ? .redirect(to: path + "/", method: request.method) : .notFound)
         }
         switch entry.method {
         case .only(let method) where method != request.method:

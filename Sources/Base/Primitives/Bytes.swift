@@ -17,6 +17,11 @@ extension Array where Element == UInt8 {
         String(decoding: self, as: UTF8.self).streamSafe
     }
 
+    /// The first 256 bytes in double quotes, for an error text. Equivalent to Go's `%q` for printable text.
+    package var quotedPrefix: String {
+        "\"" + Bytes(prefix(256)).text.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"") + "\""
+    }
+
     /// Returns whether these bytes sort before `other`. The comparison is bytewise and unsigned; a prefix sorts before
     /// a longer string.
     ///

@@ -32,9 +32,21 @@ package enum PercentEncoding {
 
     /// Returns a key as printable ASCII. Different keys have different texts.
     package static func printable(_ bytes: Bytes) -> String {
+        encode(bytes) { (0x20...0x7E).contains($0) && $0 != UInt8(ascii: "%") }
+    }
+
+    /// Encodes the path of a URL like Go's `net/url`.
+    package static func encode(path: Bytes) -> String {
+        encode(path) { byte in
+            "-_.~$&+,/:;=@0123456789".utf8.contains(byte)
+                || (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte | 0x20)
+        }
+    }
+
+    private static func encode(_ bytes: Bytes, keeping isKept: (UInt8) -> Bool) -> String {
         bytes.map { byte in
-            guard byte < 0x20 || byte > 0x7E || byte == UInt8(ascii: "%") else { return String(UnicodeScalar(byte)) }
-            return (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
+            isKept(byte)
+                ? String(UnicodeScalar(byte)) : (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
         }.joined()
     }
 }

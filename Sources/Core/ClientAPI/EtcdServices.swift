@@ -4,7 +4,6 @@ package import EtcdMessages
 internal import MVCC
 package import Node
 package import Primitives
-internal import Raft
 package import Store
 
 /// Settings of the gRPC services.
@@ -130,7 +129,7 @@ package final class EtcdServices: CallHandler {
     /// Executes waiting messages whose tokens are known now, and messages whose deadline has passed. The latter fail.
     private func executeEarlyMessages() {
         // One at a time, because executing a message can end other calls.
-        while let message = earlyMessages.takeReady(appliedIndex: node.raft.log.appliedIndex, now: node.now) {
+        while let message = earlyMessages.takeReady(appliedIndex: node.appliedIndex, now: node.now) {
             // The entry after the one in the token can create the token, too.
             if message.deadline > node.now, unsafe isEarly(message.call, message.method, message.bytes.span.bytes) {
                 continue
@@ -285,7 +284,7 @@ package final class EtcdServices: CallHandler {
     package var nextDeadline: UInt64 {
         min(
             admission.nextDeadline, leaders.nextDeadline,
-            earlyMessages.nextDeadline(appliedIndex: node.raft.log.appliedIndex))
+            earlyMessages.nextDeadline(appliedIndex: node.appliedIndex))
     }
 
     /// Ends all streams and pending lock requests, because the member is shutting down. Their clients reconnect to

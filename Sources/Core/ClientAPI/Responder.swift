@@ -3,7 +3,6 @@ internal import Auth
 internal import EtcdMessages
 internal import Node
 internal import Primitives
-internal import Raft
 
 /// Sends the node's responses with etcd's response header.
 final class Responder {
@@ -31,21 +30,21 @@ final class Responder {
 
     /// Sends the response to a unary call.
     func respond(to call: CallID, _ response: EncodedResponse) {
-        header.write(revision: response.revision, term: node.raft.term)
+        header.write(revision: response.revision, term: node.term)
         let prefix = response.hasHeader ? header.bytes : []
         unsafe transport.respond(to: call, prefix: prefix.span.bytes, body: response.body)
     }
 
     /// Sends a message on a stream.
     func send(_ call: CallID, revision: Int64, body: Bytes) {
-        header.write(revision: revision, term: node.raft.term)
+        header.write(revision: revision, term: node.term)
         let prefix = header.bytes
         unsafe transport.send(call, prefix: prefix.span.bytes, body: body)
     }
 
     /// Returns the encoded header of a response.
     func headerBytes(revision: Int64) -> Bytes {
-        header.write(revision: revision, term: node.raft.term)
+        header.write(revision: revision, term: node.term)
         return header.bytes
     }
 
@@ -83,7 +82,7 @@ final class Responder {
         guard node.applier.auth.isEnabled, node.settings.tokenSigner == nil, let token = token(of: call) else {
             return nil
         }
-        return node.applier.auth.tokens.missingEntry(of: token, appliedIndex: node.raft.log.appliedIndex)
+        return node.applier.auth.tokens.missingEntry(of: token, appliedIndex: node.appliedIndex)
     }
 
     /// Returns the token in a call's metadata. `token` takes precedence over `authorization` (etcd v3.6

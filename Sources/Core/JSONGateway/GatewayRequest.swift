@@ -21,6 +21,21 @@ package struct GatewayRequest: Sendable {
         let prefix = "grpcgateway-"
         return key.hasPrefix(prefix) ? fields.value(of: String(key.dropFirst(prefix.count))) : nil
     }
+
+    /// Ends the response with an error.
+    ///
+    /// - Parameter hasSent: Whether a part of the response was sent.
+    func fail(_ error: EtcdError, hasSent: Bool) {
+        let isStream = route.kind != .unary
+        exchange.send {
+            if hasSent { return .end(GatewayError.chunk(error)) }
+            var response = isStream ? GatewayError.streamResponse(error) : GatewayError.response(error)
+            if error == .overloaded {
+                response.fields.append(HTTPField("Retry-After", "\(EtcdError.retryDelaySeconds)"))
+            }
+            return .response(response)
+        }
+    }
 }
 
 /// An event of a client of the JSON gateway.
@@ -31,6 +46,8 @@ package enum GatewayEvent: Sendable {
     case received(GatewayRequest.Number, [Bytes])
     /// The client sends no more messages on a stream.
     case halfClosed(GatewayRequest.Number)
+    /// There was no memory for the client's messages on a stream.
+    case dropped(GatewayRequest.Number)
     /// The connection has accepted a message of a stream.
     case accepted(GatewayRequest.Number)
     /// The client disconnected before the end of the response.

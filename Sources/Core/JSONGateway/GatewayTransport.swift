@@ -99,6 +99,7 @@ package final class GatewayTransport: CallTransport, ClientCertificates {
         case .opened(let request): open(request, handler)
         case .received(let number, let messages): receiveMessage(messages, then: .delivering, number, handler)
         case .halfClosed(let number): receiveMessage([], then: .ended, number, handler)
+        case .dropped(let number): if let id = ids[number] { failOverloaded(id, handler) }
         case .accepted(let number):
             guard let id = ids[number] else { return }
             self[id]?.isSending = false
@@ -150,16 +151,25 @@ package final class GatewayTransport: CallTransport, ClientCertificates {
     private func receive(_ messages: [Bytes], then input: Input, _ id: CallID, _ handler: some CallHandler) {
         guard let call = self[id] else { return }
         assertAlways(call.messages.isEmpty, "a connection holds back messages until the previous ones are delivered")
-        let byteCount = messages.reduce(0) { $0 + $1.count + Self.messageOverheadByteCount }
+        let byteCount = Self.byteCount(of: messages)
         guard byteCount <= Self.smallByteCount || waitingByteCount < Self.maxWaitingByteCount else {
-            notifyEnd(id, handler)
-            return fail(id, .overloaded)
+            return failOverloaded(id, handler)
         }
         call.messages = Deque(messages)
         call.input = input
         call.waitingByteCount = byteCount
         waitingByteCount += byteCount
         deliverMessages(id, handler)
+    }
+
+    /// Returns the approximate memory of messages in bytes.
+    static func byteCount(of messages: [Bytes]) -> Int {
+        messages.reduce(0) { $0 + $1.count + messageOverheadByteCount }
+    }
+
+    private func failOverloaded(_ id: CallID, _ handler: some CallHandler) {
+        notifyEnd(id, handler)
+        fail(id, .overloaded)
     }
 
     /// Delivers a batch of the client's messages on a bidirectional stream, unless the client API pauses them.
@@ -254,15 +264,7 @@ package final class GatewayTransport: CallTransport, ClientCertificates {
         guard id.isGateway else { return base.fail(id, error) }
         guard let call = self[id] else { return }
         end(id, error.code)
-        let (isStream, hasSent) = (call.request.route.kind != .unary, call.hasSent)
-        call.request.exchange.send {
-            if hasSent { return .end(GatewayError.chunk(error)) }
-            var response = isStream ? GatewayError.streamResponse(error) : GatewayError.response(error)
-            if error == .overloaded {
-                response.fields.append(HTTPField("Retry-After", "\(EtcdError.retryDelaySeconds)"))
-            }
-            return .response(response)
-        }
+        call.request.fail(error, hasSent: call.hasSent)
     }
 
     package func send(_ id: CallID, prefix: RawSpan, body: Bytes) {

@@ -33,6 +33,8 @@ package struct JSONGateway: Sendable {
 
     /// Returns the method for a request; nil if the path does not belong to the gateway.
     package func match(_ request: HTTPRequest) -> Match? {
+        // The port's route table redirects such a request.
+        guard request.canonicalTarget == nil else { return nil }
         var path = request.path
         // The path of etcd 3.3 (etcd v3.6 `server/embed/serve.go`, `accessController`).
         if path.hasPrefix("/v3beta/") { path = "/v3/" + path.dropFirst("/v3beta/".count) }

@@ -130,6 +130,9 @@ package final class Node {
     package var etcdVersion: EtcdVersion { state.etcdVersion }
     package var measurements: NodeMeasurements { state.measurements }
     package var raft: Raft { _read { yield state.raft } }
+    /// Parts of `raft` that every call reads. Borrowing `raft` from another module allocates memory.
+    package var term: Term { state.raft.term }
+    package var appliedIndex: LogIndex { state.raft.log.appliedIndex }
     package var applier: Applier { state.applier }
     package var store: Store { state.store }
     package var mvcc: MVCCStore { state.mvcc }

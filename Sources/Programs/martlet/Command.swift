@@ -86,11 +86,7 @@ enum Command {
         defer { audit?.stop() }
         // gRPC's own log lines would mix with the server's lines in a format that tools cannot parse.
         GRPCLog.redirect { severity, text in
-            if severity == .rejectedHandshake {
-                log.warning("rejected connection on client endpoint", metadata: ["error": "\(text)"])
-            } else {
-                log.log(level: severity == .error ? .error : .debug, "\(text)")
-            }
+            log.log(level: severity == .error ? .error : .debug, "\(text)")
         }
         log.info("Running: ", metadata: ["args": .array(redacted(arguments).map { .string($0) })])
         for note in configuration.notes {

@@ -11,7 +11,7 @@ extension ProgramConfiguration {
             return Int(flags.unsigned(flag))
         }
         let frontEndCount = try number("grpc-front-ends", max: 64)
-        server.frontEndCount = frontEndCount > 0 ? frontEndCount : max(1, min(8, SystemCores.count() / 2))
+        server.frontEndCount = max(1, frontEndCount)
         let capacity = try number("overload-capacity-bytes")
         server.services.capacityByteCount = capacity > 0 ? capacity : .max
         server.prefixMetricsDepth = UInt32(try number("prefix-metrics-depth", max: 16))

@@ -1,4 +1,4 @@
-internal import GRPCCore
+internal import Edge
 internal import HTTP
 internal import Node
 internal import Platform

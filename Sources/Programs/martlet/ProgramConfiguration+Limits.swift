@@ -1,5 +1,6 @@
 internal import ClientAPI
 internal import GRPCCore
+internal import HTTP2Filter
 internal import Node
 internal import Platform
 internal import Primitives
@@ -125,8 +126,9 @@ extension ProgramConfiguration {
         readRequestSize(flags)
         server.servesGateway = flags.boolean("enable-grpc-gateway")
         server.grpc.maxUnreadByteCount = SystemMemory.byteCount() / 4
+        server.grpc.maxRequestByteCount = SystemMemory.byteCount() / 4
         server.node.responseByteCount = min(server.node.responseByteCount, SystemMemory.byteCount() / 16)
-        server.grpc.maxConcurrentStreams = UInt32(clamping: flags.unsigned("max-concurrent-streams"))
+        server.grpc.http2.maxConcurrentStreams = UInt32(clamping: flags.unsigned("max-concurrent-streams"))
         func duration(_ flag: String, _ use: (UInt64) -> Void) {
             if case let time = flags.nanoseconds(flag), time > 0 { use(UInt64(time)) }
         }
@@ -137,16 +139,15 @@ extension ProgramConfiguration {
         }
         duration("compaction-sleep-interval") { server.node.compactionPauseNanoseconds = $0 }
         server.quotaByteCount = flags.integer("quota-backend-bytes")
-        func milliseconds(_ flag: String, _ use: (Int32) -> Void) {
-            duration(flag) { use(Int32(clamping: max(1, $0 / 1_000_000))) }
-        }
         // If the flag is 0, grpc-go's default applies: five minutes.
-        server.grpc.keepaliveMinTimeMilliseconds = 300_000
-        milliseconds("grpc-keepalive-min-time") { server.grpc.keepaliveMinTimeMilliseconds = $0 }
+        server.grpc.http2.keepaliveMinNanoseconds = 300_000_000_000
+        duration("grpc-keepalive-min-time") { server.grpc.http2.keepaliveMinNanoseconds = $0 }
         if flags.nanoseconds("grpc-keepalive-interval") > 0, flags.nanoseconds("grpc-keepalive-timeout") > 0 {
             // grpc-go's minimum is one second.
-            milliseconds("grpc-keepalive-interval") { server.grpc.keepaliveIntervalMilliseconds = max($0, 1000) }
-            milliseconds("grpc-keepalive-timeout") { server.grpc.keepaliveTimeoutMilliseconds = $0 }
+            duration("grpc-keepalive-interval") {
+                server.grpc.http2.keepaliveIntervalNanoseconds = max($0, 1_000_000_000)
+            }
+            duration("grpc-keepalive-timeout") { server.grpc.http2.keepaliveTimeoutNanoseconds = $0 }
         }
         // As in etcd, values that are not positive cause a warning for each entry.
         server.applyWarningNanoseconds = UInt64(clamping: flags.nanoseconds("warning-apply-duration"))
@@ -158,7 +159,7 @@ extension ProgramConfiguration {
         // A gRPC message cannot exceed this size, so higher limits have the same effect.
         let byteCount = Int(min(flags.unsigned("max-request-bytes"), UInt64(Int32.max)))
         server.node.maxRequestByteCount = byteCount
-        server.grpc.maxReceiveMessageByteCount = byteCount + Limits.gRPCOverheadByteCount
+        server.grpc.http2.maxMessageByteCount = byteCount + Limits.gRPCOverheadByteCount
         if byteCount > 10 << 20 {
             notes.append(
                 Note(

@@ -8,7 +8,6 @@
 #include <grpc/byte_buffer.h>
 #include <grpc/byte_buffer_reader.h>
 #include <grpc/grpc.h>
-#include <grpc/grpc_posix.h>
 #include <grpc/grpc_security.h>
 #include <grpc/slice.h>
 #include <grpc/slice_buffer.h>
@@ -34,30 +33,6 @@ static inline grpc_slice martlet_slice_sharing(grpc_slice owner, const void *sta
 static inline grpc_arg martlet_integer_argument(const char *key, int value) {
     grpc_arg argument = {.type = GRPC_ARG_INTEGER, .key = (char *)key};
     argument.value.integer = value;
-    return argument;
-}
-
-static inline grpc_arg martlet_string_argument(const char *key, const char *value) {
-    grpc_arg argument = {.type = GRPC_ARG_STRING, .key = (char *)key};
-    argument.value.string = (char *)value;
-    return argument;
-}
-
-static inline void *martlet_same_pointer(void *pointer) { return pointer; }
-
-static inline void martlet_forget_pointer(void *pointer) { (void)pointer; }
-
-static inline int martlet_compare_pointers(void *left, void *right) {
-    return left == right ? 0 : (left < right ? -1 : 1);
-}
-
-// Creates an argument with a pointer that the core neither copies nor frees.
-static inline grpc_arg martlet_pointer_argument(const char *key, void *pointer) {
-    static const grpc_arg_pointer_vtable borrowed = {
-        martlet_same_pointer, martlet_forget_pointer, martlet_compare_pointers};
-    grpc_arg argument = {.type = GRPC_ARG_POINTER, .key = (char *)key};
-    argument.value.pointer.p = pointer;
-    argument.value.pointer.vtable = &borrowed;
     return argument;
 }
 

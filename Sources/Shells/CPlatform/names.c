@@ -23,12 +23,17 @@ int martlet_query_names(const char *name, int type, unsigned char *response, int
     return length > capacity ? capacity : length;
 }
 
-int martlet_resolve_address(const char *address, char *host, int capacity) {
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST};
-    struct addrinfo *found = 0;
-    int error = getaddrinfo(address, 0, &hints, &found);
-    if (error != 0) return error;
-    error = getnameinfo(found->ai_addr, found->ai_addrlen, host, (socklen_t)capacity, 0, 0, NI_NAMEREQD);
-    freeaddrinfo(found);
-    return error;
+int martlet_list_pointer_records(const unsigned char *response, int length, char *names, int capacity) {
+    ns_msg message;
+    if (ns_initparse(response, length, &message) != 0) return 0;
+    int used = 0;
+    for (int index = 0; index < ns_msg_count(message, ns_s_an); index++) {
+        ns_rr record;
+        if (ns_parserr(&message, ns_s_an, index, &record) != 0) return 0;
+        if (ns_rr_type(record) != ns_t_ptr) continue;
+        if (capacity - used < NS_MAXDNAME) break;
+        if (dn_expand(response, response + length, ns_rr_rdata(record), names + used, NS_MAXDNAME) < 0) return 0;
+        used += (int)strlen(names + used) + 1;
+    }
+    return used;
 }

@@ -1,4 +1,4 @@
-internal import Environment
+package import X509
 
 /// The reason why certificates cannot be used. Texts are those of etcd and Go, where etcd reports the error.
 package enum CertificateError: Error, Equatable, Sendable, CustomStringConvertible {
@@ -9,16 +9,15 @@ package enum CertificateError: Error, Equatable, Sendable, CustomStringConvertib
     case unreadable(String)
     /// A file contains no certificate in PEM format.
     case noCertificate
-    case malformedCertificate
+    case malformedCertificate(MalformedCertificate)
     /// A file contains no key in PEM format.
     case noKey
     case malformedKey
     case mismatch
-    /// The file of authorities contains no certificate. etcd starts in this case, and rejects all clients.
+    /// A changed file of authorities contains no certificate.
     case noAuthorities(path: String)
-    case malformedRevocations(path: String)
-    /// No file with the system's authorities exists.
-    case noSystemAuthorities
+    /// A changed revocation list is missing or malformed.
+    case unusableRevocations(reason: String)
 
     package var description: String {
         switch self {
@@ -28,13 +27,12 @@ package enum CertificateError: Error, Equatable, Sendable, CustomStringConvertib
             "ClientKeyFile and ClientCertFile must both be present or both absent: key: \(key), cert: \(certificate)]"
         case .unreadable(let reason): reason
         case .noCertificate: "tls: failed to find any PEM data in certificate input"
-        case .malformedCertificate: "x509: malformed certificate"
+        case .malformedCertificate(let error): "\(error)"
         case .noKey: "tls: failed to find any PEM data in key input"
         case .malformedKey: "tls: failed to parse private key"
         case .mismatch: "tls: private key does not match public key"
         case .noAuthorities(let path): "\(path) contains no certificate of an authority"
-        case .malformedRevocations(let path): "\(path) is not a certificate revocation list"
-        case .noSystemAuthorities: "client certificates are required, but no trusted authorities are configured"
+        case .unusableRevocations(let reason): reason
         }
     }
 }

@@ -1,10 +1,11 @@
 internal import Glibc
 internal import Synchronization
+internal import X509
 
 /// The current certificates of a server. Changed files apply to the next connection; no restart is necessary.
 ///
 /// etcd reads the certificate and the key for each handshake, but the authorities only at the start. Here, all files are
-/// read again if their status has changed. If the new files are invalid or do not match, the previous certificates remain
+/// read again if their status has changed. If a new file is invalid or does not match, its previous contents remain
 /// in use.
 package final class CertificateStore: Sendable {
     /// Certificates with a number that changes whenever they do.
@@ -42,30 +43,25 @@ package final class CertificateStore: Sendable {
 
     /// Returns the current certificates, after reading the files again if they have changed.
     package func current() -> Version {
-        let (version, failure) = state.withLock { state -> (Version, CertificateError?) in
+        let (version, failures) = state.withLock { state -> (Version, [CertificateError]) in
             // The status is taken first, so that a change during the reading is noticed the next time.
             let status = Self.status(files)
-            if status == state.status { return (state.version, nil) }
+            if status == state.status { return (state.version, []) }
             state.status = status
-            do throws(CertificateError) {
-                let certificates = try Certificates(files)
-                if case .success = state.version.certificates.revokedSerials {
-                    _ = try certificates.revokedSerials.get()
-                }
-                if certificates != state.version.certificates {
-                    state.version = Version(number: state.version.number + 1, certificates: certificates)
-                }
-                return (state.version, nil)
-            } catch {
-                return (state.version, error)
+            var certificates = state.version.certificates
+            let failures = certificates.reload(files)
+            if certificates != state.version.certificates {
+                state.version = Version(number: state.version.number + 1, certificates: certificates)
             }
+            return (state.version, failures)
         }
-        if let failure { reportFailure("\(failure)") }
+        for failure in failures { reportFailure("\(failure)") }
         return version
     }
 
     private static func status(_ files: CertificateFiles) -> [FileStatus?] {
-        [files.certificate, files.key, files.authorities, files.revocations].map { FileStatus($0) }
+        [files.certificate, files.key, files.clientCertificate, files.clientKey, files.authorities, files.revocations]
+            .map { FileStatus($0) }
     }
 }
 

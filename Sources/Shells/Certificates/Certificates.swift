@@ -1,49 +1,56 @@
 internal import Environment
 internal import Platform
 package import Primitives
+package import X509
 
-/// The contents of `CertificateFiles`, in PEM format. The certificates are valid and match their keys.
+/// The contents of `CertificateFiles`. The certificates are well-formed and match their keys.
 package struct Certificates: Equatable, Sendable {
     /// A certificate with its key.
     package struct Identity: Equatable, Sendable {
-        /// The certificate, followed by those of intermediate authorities.
-        package let chain: Bytes
+        /// The certificate in DER, followed by those of intermediate authorities. As in Go, only the first one must be
+        /// well-formed.
+        package let chain: [Bytes]
+        /// The private key in PKCS #8 and DER.
         package let key: Bytes
         /// The validity of the certificate in the chain that expires first.
         package let validity: CertificateValidity
 
-        fileprivate init(_ certificate: String, _ key: String) throws(CertificateError) {
-            chain = try Certificates.read(certificate)
-            self.key = try Certificates.read(key)
-            try PEM.check(chain: chain, key: self.key)
-            let validities = X509Certificate.list(pem: chain).map(\.validity)
-            validity = validities.min { $0.end < $1.end } ?? CertificateValidity(start: 0, end: 0)
+        /// The chain and the key in PEM format, without the other contents of their files.
+        package var pem: (chain: Bytes, key: Bytes) {
+            (chain.flatMap { PEM.encode($0, label: "CERTIFICATE") }, PEM.encode(key, label: "PRIVATE KEY"))
+        }
+
+        /// Parses two files, which can be the same. Other blocks are ignored (Go 1.26 `crypto/tls/tls.go`, `X509KeyPair`).
+        init(certificateFile: Bytes, keyFile: Bytes) throws(CertificateError) {
+            chain = PEM.blocks(in: certificateFile).filter { $0.label == "CERTIFICATE" }.map(\.contents)
+            guard let first = chain.first else { throw .noCertificate }
+            let keyBlock = PEM.blocks(in: keyFile).first { (" " + $0.label).hasSuffix(" PRIVATE KEY") }
+            guard let keyBlock else { throw .noKey }
+            let leaf: Certificate
+            do {
+                leaf = try Certificate(der: first)
+            } catch {
+                throw .malformedCertificate(error)
+            }
+            guard let key = PrivateKey(der: keyBlock.contents) else { throw .malformedKey }
+            guard key.matches(leaf) else { throw .mismatch }
+            self.key = key.encoding
+            let earliest = chain.compactMap { try? Certificate(der: $0) }.min { $0.notAfter < $1.notAfter } ?? leaf
+            validity = CertificateValidity(start: earliest.notBefore, end: earliest.notAfter)
         }
     }
 
     /// The identity for accepted connections; nil if the server accepts none.
-    package let server: Identity?
+    package private(set) var server: Identity?
     /// The identity for connections to other servers; nil if there is none.
-    package let client: Identity?
+    package private(set) var client: Identity?
+    /// The rules for the certificates of the other side.
+    package private(set) var policy: CertificatePolicy
+
     /// The validity of the identity that expires first; nil if there is none.
     package var validity: CertificateValidity? {
         [server, client].compactMap { $0?.validity }.min { $0.end < $1.end }
     }
-
-    /// Authorities of client certificates; nil if clients need no certificate.
-    package let clientAuthorities: TrustedAuthorities?
-    /// Authorities of the certificates of servers: by default, those of the system.
-    package let serverAuthorities: TrustedAuthorities
-    /// The revoked serial numbers, or the reason why the list is unusable. As in etcd, the server starts then, and rejects all
-    /// certificates.
-    let revokedSerials: Result<Set<Bytes>, CertificateError>
-    private let allowedHosts: [String]
-    private let allowedCommonNames: [Bytes]
-    private let discoveryDomain: String
-    /// Whether the certificates of servers are verified.
-    package let verifiesServers: Bool
-    /// Whether `ClientAddress` must also accept a client.
-    package let checksClientAddress: Bool
 
     /// Reads and checks the files.
     package init(_ files: CertificateFiles) throws(CertificateError) {
@@ -53,90 +60,80 @@ package struct Certificates: Equatable, Sendable {
         guard files.clientCertificate.isEmpty == files.clientKey.isEmpty else {
             throw .incompleteClientPair(key: files.clientKey, certificate: files.clientCertificate)
         }
-        server = files.isEmpty ? nil : try Identity(files.certificate, files.key)
-        client = files.clientKey.isEmpty ? server : try Identity(files.clientCertificate, files.clientKey)
-        if !files.authorities.isEmpty {
-            let authorities = try Self.read(files.authorities)
-            guard try PEM.certificateCount(authorities) > 0 else { throw .noAuthorities(path: files.authorities) }
-            clientAuthorities = TrustedAuthorities(pem: authorities)
-        } else if files.requiresClientCertificate {
-            guard case let authorities = SystemAuthorities.read(), !authorities.isEmpty else {
-                throw .noSystemAuthorities
-            }
-            clientAuthorities = TrustedAuthorities(pem: authorities)
-        } else {
-            clientAuthorities = nil
-        }
-        serverAuthorities = clientAuthorities ?? TrustedAuthorities(pem: SystemAuthorities.read())
-        allowedHosts = files.allowedHosts
-        allowedCommonNames = files.allowedCommonNames.map { Bytes(text: $0) }
-        checksClientAddress = files.checksClientAddress
-        discoveryDomain = files.discoveryDomain
-        verifiesServers = !files.trustsAllServers
-        revokedSerials = Result { () throws(CertificateError) in
-            guard !files.revocations.isEmpty else { return [] }
-            guard let serials = RevocationList.serials(try Self.read(files.revocations)) else {
-                throw .malformedRevocations(path: files.revocations)
-            }
-            return serials
-        }
+        (server, client) = try Self.identities(files)
+        policy = CertificatePolicy(clientAuthorities: nil, serverAuthorities: nil)
+        trust(try Self.authorities(files.authorities), files)
+        policy.revocations = Self.revocations(files.revocations)
+        policy.allowedCommonNames = files.allowedCommonNames.map { Bytes(text: $0) }
+        policy.allowedHosts = files.allowedHosts
+        policy.checksClientAddress = files.checksClientAddress
+        policy.discoveryDomain = files.discoveryDomain
     }
 
-    // MARK: Verification
-
-    /// Verifies the certificates of a client, its own first, in DER format. Returns the reason if they are rejected.
-    package func rejection(ofClient chain: [Bytes]) -> String? {
-        guard let clientAuthorities else { return "client certificates are not expected" }
-        return rejection(of: chain, for: .client, clientAuthorities)
-    }
-
-    /// Verifies the certificates of a server, its own first, in DER format. Returns the reason if they are rejected.
+    /// Reads the files again, and returns the reasons why parts of them were not used.
     ///
-    /// - Parameter host: The name or address of the server; nil if it is reached through a Unix socket.
-    package func rejection(ofServer chain: [Bytes], host: String?) -> String? {
-        guard verifiesServers else { return nil }
-        if let reason = rejection(of: chain, for: .server, serverAuthorities) { return reason }
-        guard let host, let leaf = chain.first.flatMap({ X509Certificate(der: $0) }) else { return nil }
-        let isValid = leaf.isValid(host: host) || !discoveryDomain.isEmpty && leaf.isValid(host: discoveryDomain)
-        return isValid ? nil : "x509: certificate is not valid for \(host)"
+    /// The identities, the authorities and the revocations are independent, so that a key that does not match delays no revocation.
+    /// Changes that would lock out all clients are not used. They usually result from a file that is being rewritten in place.
+    mutating func reload(_ files: CertificateFiles) -> [CertificateError] {
+        var failures: [CertificateError] = []
+        do {
+            (server, client) = try Self.identities(files)
+        } catch {
+            failures.append(error)
+        }
+        do throws(CertificateError) {
+            let authorities = try Self.authorities(files.authorities)
+            if !files.authorities.isEmpty, authorities.isEmpty, policy.clientAuthorities?.isEmpty == false {
+                throw .noAuthorities(path: files.authorities)
+            }
+            trust(authorities, files)
+        } catch {
+            failures.append(error)
+        }
+        switch (policy.revocations, Self.revocations(files.revocations)) {
+        case (.list, .unusable(let reason)): failures.append(.unusableRevocations(reason: reason))
+        case (_, let revocations): policy.revocations = revocations
+        }
+        return failures
     }
 
-    private func rejection(
-        of chain: [Bytes], for purpose: X509Certificate.Purpose, _ authorities: TrustedAuthorities
-    ) -> String? {
-        let parsed = chain.compactMap { X509Certificate(der: $0) }
-        guard parsed.count == chain.count else { return "x509: malformed certificate" }
-        return authorities.failure(verifying: parsed, for: purpose) ?? rejection(ofVerified: parsed)
+    private mutating func trust(_ authorities: TrustedAuthorities, _ files: CertificateFiles) {
+        policy.clientAuthorities = files.requiresClientCertificate || !files.authorities.isEmpty ? authorities : nil
+        policy.serverAuthorities = files.trustsAllServers ? nil : authorities
     }
 
-    /// Checks the certificates of a client that the gRPC core has verified, its own first, in PEM format. Returns the reason
-    /// if they are rejected.
-    package func rejection(ofVerifiedClient chain: Bytes) -> String? {
-        if revokedSerials == .success([]), allowedHosts.isEmpty, allowedCommonNames.isEmpty { return nil }
-        return rejection(ofVerified: X509Certificate.list(pem: chain))
+    private static func identities(_ files: CertificateFiles) throws(CertificateError) -> (
+        server: Identity?, client: Identity?
+    ) {
+        let server = files.isEmpty ? nil : try identity(files.certificate, files.key)
+        return (server, files.clientKey.isEmpty ? server : try identity(files.clientCertificate, files.clientKey))
     }
 
-    /// Checks the names and the revocation list. As in etcd, only the serial numbers of the revocation list count, for all
-    /// certificates of the chain (etcd v3.6 `client/pkg/transport/listener_tls.go`).
-    private func rejection(ofVerified chain: [X509Certificate]) -> String? {
-        guard let leaf = chain.first else { return "no certificate" }
-        let hasAllowedHost = allowedHosts.isEmpty || allowedHosts.contains { leaf.isValid(host: $0) }
-        let hasAllowedName = allowedCommonNames.isEmpty || allowedCommonNames.contains(leaf.commonName)
-        // etcd's text, also for a server's certificate.
-        guard hasAllowedHost, hasAllowedName else { return "client certificate authentication failed" }
-        switch revokedSerials {
-        case .failure(let error): return "\(error)"
-        case .success(let serials):
-            guard let revoked = chain.first(where: { serials.contains($0.serial) }) else { return nil }
-            let digits = revoked.serial.map { String($0 >> 4, radix: 16) + String($0 & 15, radix: 16) }.joined()
-            return "transport: certificate serial \(digits) revoked"
+    private static func identity(_ certificate: String, _ key: String) throws(CertificateError) -> Identity {
+        try Identity(certificateFile: read(certificate), keyFile: read(key))
+    }
+
+    /// Reads a file of authorities, or those of the system if the path is empty.
+    private static func authorities(_ path: String) throws(CertificateError) -> TrustedAuthorities {
+        if path.isEmpty { return SystemAuthorities.all }
+        let file = try read(path)
+        do {
+            return try TrustedAuthorities(file: file)
+        } catch {
+            throw .malformedCertificate(error)
         }
     }
 
-    /// Returns the common name of the first certificate in a PEM text; empty if there is none.
-    package static func commonName(pem: Bytes) -> Bytes { X509Certificate.list(pem: pem).first?.commonName ?? [] }
-
-    // MARK: Files
+    /// Reads a revocation list. As in etcd, an unusable list does not prevent the start.
+    private static func revocations(_ path: String) -> CertificatePolicy.Revocations {
+        if path.isEmpty { return .list(RevocationList()) }
+        do {
+            return RevocationList(file: try read(path)).map { .list($0) }
+                ?? .unusable(reason: "\(path) is not a certificate revocation list")
+        } catch {
+            return .unusable(reason: "\(error)")
+        }
+    }
 
     private static func read(_ path: String) throws(CertificateError) -> Bytes {
         do throws(DiskError) {

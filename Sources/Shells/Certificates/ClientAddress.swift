@@ -1,36 +1,27 @@
 internal import Platform
-package import Primitives
+internal import Primitives
+internal import X509
 
-/// The check that a member connects from an address in its certificate (etcd v3.6 `client/pkg/transport/listener_tls.go`,
-/// `checkCertSAN`). A certificate without host names and addresses is valid everywhere.
+/// The check that a member connects from an address of a host name in its certificate (etcd v3.6
+/// `client/pkg/transport/listener_tls.go`, `isHostInDNS`).
 package enum ClientAddress {
     private struct Claim: Hashable {
         let address: String
         let hosts: [String]
     }
 
-    /// A stranger can present a member's public certificate, because this check precedes the proof of its key.
+    /// Each lookup needs a thread, so their number is limited.
     private static let lookups = SharedLookups<Claim, String?>(maxKeyCount: 64, maxWaiterCount: 64)
 
-    /// Checks a client, on another thread if this requires a lookup.
+    /// Checks a client on another thread.
     ///
     /// - Parameters:
-    ///   - certificate: The client's certificate in DER format.
     ///   - address: The client's IP address.
+    ///   - hosts: The `hostsToResolve` of the client's identity.
     ///   - completion: Receives the reason if the client is rejected, and nil otherwise.
-    package static func check(
-        _ certificate: Bytes, from address: String, completion: @escaping @Sendable (String?) -> Void
-    ) {
-        guard let certificate = X509Certificate(der: certificate) else {
-            return completion("x509: malformed certificate")
-        }
-        let (hosts, hasAddresses) = certificate.alternativeNames
-        // An IPv6 socket reports the addresses of IPv4 clients in this format.
-        let address = address.hasPrefix("::ffff:") ? String(address.dropFirst("::ffff:".count)) : address
-        if !hasAddresses && hosts.isEmpty || hasAddresses && certificate.isValid(host: address) {
-            return completion(nil)
-        }
-        if hosts.isEmpty { return completion("x509: certificate is not valid for \(address)") }
+    package static func check(address: String, hosts: [String], completion: @escaping @Sendable (String?) -> Void) {
+        // An IPv6 socket reports IPv4 clients with mapped addresses.
+        let address = IPAddress(address)?.description ?? address
         lookups.run(Claim(address: address, hosts: hosts)) {
             rejection(of: address, hosts: hosts)
         } completion: { reason in
@@ -40,12 +31,14 @@ package enum ClientAddress {
 
     /// Returns the reason if an address belongs to none of the hosts. Blocks during the lookups.
     private static func rejection(of address: String, hosts: [String]) -> String? {
-        if let name = NameResolver.name(of: address), hosts.contains(where: { matches(name, $0) }) { return nil }
-        if hosts.contains(where: { NameResolver.host($0, hasAddress: address) }) { return nil }
-        let names = hosts.map { "\"\($0)\"" }.joined(separator: " ")
-        return "tls: \"\(address)\" does not match any of DNSNames [\(names)]"
+        let names = NameResolver.names(of: address)
+        if hosts.contains(where: { host in names.contains { matches($0, host) } }) { return nil }
+        if hosts.contains(where: { !$0.hasPrefix("*.") && NameResolver.host($0, hasAddress: address) }) { return nil }
+        let list = hosts.map { "\"\(PercentEncoding.printable(Bytes(text: $0)))\"" }.joined(separator: " ")
+        return "tls: \"\(address)\" does not match any of DNSNames [\(list)]"
     }
 
+    /// Compares as etcd does here: the case matters, and a wildcard matches any number of labels.
     private static func matches(_ name: String, _ pattern: String) -> Bool {
         pattern.hasPrefix("*.") ? name.hasSuffix(pattern.dropFirst()) : name == pattern
     }

@@ -1,6 +1,7 @@
 internal import COpenSSL
 package import Environment
-internal import Primitives
+package import Primitives
+internal import X509
 
 /// A certificate that a server generates for itself (`--auto-tls`, `--peer-auto-tls`), with the properties of etcd's (etcd v3.6
 /// `client/pkg/transport/listener.go`, `SelfCert`).
@@ -34,7 +35,7 @@ package struct SelfSignedCertificate: Hashable, Sendable {
     }
 
     /// Returns a new certificate and its key, a P-521 key, in PEM format.
-    func generate() -> (certificate: Bytes, key: Bytes) {
+    package func generate() -> (certificate: Bytes, key: Bytes) {
         let key = unsafe Self.generateKey()
         let certificate = unsafe X509_new()
         defer {
@@ -58,7 +59,7 @@ package struct SelfSignedCertificate: Hashable, Sendable {
             (NID_key_usage, "critical,digitalSignature,keyEncipherment"), (NID_ext_key_usage, "serverAuth"),
             (NID_basic_constraints, "critical,CA:FALSE"),
         ]
-        let names = hosts.map { (X509Certificate.isAddress($0) ? "IP:" : "DNS:") + $0 }
+        let names = hosts.map { (IPAddress($0) != nil ? "IP:" : "DNS:") + $0 }
         if !names.isEmpty { extensions.append((NID_subject_alt_name, names.joined(separator: ","))) }
         for (identifier, value) in extensions {
             guard let item = unsafe X509V3_EXT_conf_nid(nil, nil, identifier, value) else {
@@ -69,9 +70,20 @@ package struct SelfSignedCertificate: Hashable, Sendable {
         }
         assertAlways(unsafe X509_sign(certificate, key, EVP_sha512()) > 0, "OpenSSL cannot sign a certificate")
         return unsafe (
-            PEM.output { unsafe PEM_write_bio_X509($0, certificate) },
-            PEM.output { unsafe PEM_write_bio_PrivateKey_traditional($0, key, nil, nil, 0, nil, nil) }
+            Self.output { unsafe PEM_write_bio_X509($0, certificate) },
+            Self.output { unsafe PEM_write_bio_PrivateKey_traditional($0, key, nil, nil, 0, nil, nil) }
         )
+    }
+
+    /// Returns the text that `write` writes to an OpenSSL output.
+    private static func output(_ write: (OpaquePointer?) -> Int32) -> Bytes {
+        let output = unsafe BIO_new(BIO_s_mem())
+        defer { unsafe BIO_free(output) }
+        assertAlways(unsafe write(output) == 1, "OpenSSL cannot write to memory")
+        var text = Bytes(repeating: 0, count: unsafe BIO_ctrl_pending(output))
+        let count = unsafe BIO_read(output, &text, Int32(clamping: text.count))
+        assertAlways(Int(count) == text.count, "OpenSSL has written less")
+        return text
     }
 
     private static func generateKey() -> OpaquePointer {

@@ -7,7 +7,7 @@ package struct TLSProtocols: Hashable, Sendable {
 
     package init() {}
 
-    /// Go's names of the cipher suites for TLS 1.2 that both OpenSSL and BoringSSL support, with OpenSSL's names.
+    /// Go's names of the cipher suites for TLS 1.2 that Martlet supports, with OpenSSL's names.
     private static let openSSLNames = [
         "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256": "ECDHE-ECDSA-AES128-GCM-SHA256",
         "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384": "ECDHE-ECDSA-AES256-GCM-SHA384",

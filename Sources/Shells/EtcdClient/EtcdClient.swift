@@ -1,4 +1,5 @@
 package import Certificates
+package import Edge
 package import EtcdMessages
 package import GRPCCore
 package import Primitives

@@ -46,8 +46,8 @@ struct CallSlot {
 
     /// Memory that the core reads and writes, allocated until the server is closed.
     let storage: UnsafeMutablePointer<martlet_call>
-    /// Completions of the call's batches.
-    let batchStorage = BatchStorage()
+    /// Completions of the call's request and batches.
+    let completions = CompletionStorage()
     var generation: UInt32 = 0
     var phase = Phase.free
     /// Index of the slot's method in `GRPCServer.registered`; `unregistered` for all other methods.
@@ -58,6 +58,8 @@ struct CallSlot {
     /// Number of pending batches and requests. The slot is freed only at 0.
     var pendingCompletions = 0
 
+    /// The call's connection; nil until it is needed.
+    var connection: ClientConnection?
     /// The response while the core sends it, if it is large.
     var unread: UnreadResponse?
 
@@ -71,7 +73,7 @@ struct CallSlot {
     /// Frees the slot's memory.
     func destroy() {
         unsafe martlet_call_destroy(storage)
-        batchStorage.destroy()
+        completions.destroy()
         unsafe storage.deallocate()
     }
 }

@@ -16,7 +16,7 @@ struct CompletionTag {
         case read = 4
         /// A message has been sent.
         case send = 5
-        /// Another thread has woken the loop.
+        /// Another thread has woken a client.
         case wake = 6
         /// All connections and calls of the server have ended.
         case shutdown = 7

@@ -1,5 +1,6 @@
 internal import CGRPC
 package import Certificates
+package import Edge
 internal import Primitives
 
 /// A gRPC client with one connection to one server, for tests, benchmarks and tools.
@@ -41,8 +42,10 @@ package final class GRPCClientChannel {
         if compressesMessages {
             arguments.add(Int32(GRPC_COMPRESS_GZIP.rawValue), forKey: GRPC_COMPRESSION_CHANNEL_DEFAULT_ALGORITHM)
         }
+        let host: String? = if case .tcp(let host, _) = address { host } else { nil }
         let credentials =
-            unsafe certificates.map { unsafe TLSChannelCredentials.create($0) } ?? grpc_insecure_credentials_create()
+            unsafe certificates.map { unsafe TLSChannelCredentials.create($0, host: host) }
+            ?? grpc_insecure_credentials_create()
         let channel = unsafe arguments.withArguments { arguments in
             unsafe grpc_channel_create("dns:///\(address)", credentials, arguments)
         }

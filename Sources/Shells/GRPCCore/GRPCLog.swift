@@ -9,8 +9,6 @@ package enum GRPCLog {
         case debug
         case info
         case error
-        /// A client's TLS handshake failed. The text is only the reason.
-        case rejectedHandshake
     }
 
     /// Receives a severity and a line of text, on any thread.
@@ -31,20 +29,7 @@ package enum GRPCLog {
                 default: .debug
                 }
             let sink = GRPCLog.sink.withLock { $0 }
-            let line = unsafe String(cString: text)
-            if let reason = GRPCLog.handshakeFailure(line) {
-                sink?(.rejectedHandshake, reason)
-            } else {
-                sink?(severity, line)
-            }
+            sink?(severity, unsafe String(cString: text))
         }
-    }
-
-    /// Returns OpenSSL's reason, such as `certificate verify failed`, if a line reports a failed handshake (gRPC 1.51
-    /// `src/core/tsi/ssl_transport_security.cc`).
-    static func handshakeFailure(_ line: String) -> String? {
-        guard line.hasPrefix("Handshake failed with fatal error ") else { return nil }
-        let start = line.ranges(of: "::").last?.upperBound ?? line.startIndex
-        return String(line[start...].prefix { $0 != "." })
     }
 }

@@ -36,7 +36,7 @@ extension GRPCServer {
         deadlines.insert(CallDeadline(time: time, call: callID(ofSlot: slot)))
     }
 
-    /// Ends the calls whose deadline has passed, and returns their number.
+    /// Ends the calls whose deadline has passed until the turn is over, and returns their number.
     func endExpiredCalls<Handler: CallHandler>(_ handler: Handler) -> Int {
         var count = 0
         while let first = deadlines.min, first.time <= now {
@@ -45,6 +45,7 @@ extension GRPCServer {
             if isHandlers(slot: slot) { handler.callEnded(first.call) }
             fail(first.call, EtcdError(.deadlineExceeded, "context deadline exceeded"))
             count += 1
+            if isTurnOver { break }
         }
         return count
     }

@@ -1,5 +1,5 @@
 internal import CGRPC
-internal import Certificates
+internal import Edge
 package import Primitives
 
 extension GRPCServer {
@@ -42,40 +42,23 @@ extension GRPCServer {
         slots.indices.filter { slots[$0].phase == .open }.map { callID(ofSlot: $0) }
     }
 
-    /// Returns the client's address in the core's format, such as `ipv4:127.0.0.1:49152`; nil if the call has ended.
-    package func peer(_ call: CallID) -> String? {
-        guard let slot = openSlot(call), let text = unsafe grpc_call_get_peer(slots[slot].storage.pointee.call) else {
-            return nil
-        }
-        defer { unsafe gpr_free(text) }
-        return unsafe String(cString: text)
-    }
+    /// Returns the client's address, such as `ipv4:127.0.0.1:49152`; nil if the call has ended.
+    package func peer(_ call: CallID) -> String? { openSlot(call).flatMap(connection(ofSlot:))?.peer }
 
     /// Returns the common name in the verified certificate of the call's client, which can be empty; nil if there is no
     /// certificate or the call has ended.
     package func commonName(_ call: CallID) -> Bytes? {
-        guard let slot = openSlot(call),
-            let context = unsafe grpc_call_auth_context(slots[slot].storage.pointee.call)
-        else { return nil }
-        defer { unsafe grpc_auth_context_release(context) }
-        // The core stores properties only of certificates that it has verified.
-        func property(_ name: String) -> Bytes? {
-            unsafe name.withCString { name in
-                var values = unsafe grpc_auth_context_find_properties_by_name(context, name)
-                guard let value = unsafe grpc_auth_property_iterator_next(&values)?.pointee else { return nil }
-                return unsafe Bytes(UnsafeRawBufferPointer(start: value.value, count: value.value_length))
-            }
-        }
-        guard let subject = property(GRPC_X509_SUBJECT_PROPERTY_NAME) else { return nil }
-        if commonNames[subject] == nil {
-            if commonNames.count >= Self.maxCommonNameCount { commonNames.removeAll() }
-            // The core's own property is the first common name of the subject, but etcd uses the last.
-            commonNames[subject] = Certificates.commonName(pem: property(GRPC_X509_PEM_CERT_PROPERTY_NAME) ?? [])
-        }
-        return commonNames[subject]
+        openSlot(call).flatMap(connection(ofSlot:))?.socket.origin.commonName
     }
 
-    private static let maxCommonNameCount = 4096
+    /// Returns the connection of a call. The core knows its number as the name of the peer.
+    func connection(ofSlot slot: Int) -> ClientConnection? {
+        if slots[slot].connection == nil, let text = unsafe grpc_call_get_peer(slots[slot].storage.pointee.call) {
+            defer { unsafe gpr_free(text) }
+            slots[slot].connection = UInt64(unsafe String(cString: text)).flatMap { connections[$0] }
+        }
+        return slots[slot].connection
+    }
 
     /// Returns the client's deadline in nanoseconds on CLOCK_MONOTONIC; nil if there is none or the call has ended.
     ///

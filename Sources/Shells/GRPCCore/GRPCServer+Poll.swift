@@ -1,9 +1,12 @@
 internal import CGRPC
+internal import DequeModule
+internal import Edge
+internal import HTTP2Filter
 package import Primitives
 internal import Synchronization
 
 extension GRPCServer {
-    /// Waits for an event, a waker or the timeout, and then handles events for about `turnNanoseconds`. Returns the number of
+    /// Waits for an event, `Poller.wake` or the timeout, and then handles events for about `turnNanoseconds`. Returns the number of
     /// completions; it may return early with 0.
     ///
     /// - Parameter waitEnded: Called after a wait, before the events that ended it are handled.
@@ -14,132 +17,65 @@ extension GRPCServer {
         assertAlways(!isClosed && !isPolling, "a server is polled while it is open, and not from its callbacks")
         isPolling = true
         defer { isPolling = false }
-        let previousStart = exchange(&now, with: martlet_monotonic_now())
-        let wasBusy = now - previousStart >= settings.turnNanoseconds
-        hasCompressedMessages = false
-        beginTurn()
-        armPostponedRequests()
+        poller.adopt()
+        now = martlet_monotonic_now()
+        turnStart = now
         watchWaitingCalls()
         var completions = endExpiredCalls(handler)
-        startGatheredBatches()
         endOverdueLoans()
-        inputLimiter.output.resumeNext()
+        sendResponses()
         completions += completeBatches(handler)
-        connectionPort.admitConnections(maxCount: Self.maxConnectionsPerPoll)
-        let mustReturn = completions > 0 || !doneBatches.isEmpty || hasConnectionWork
-        let deadline = mustReturn ? 0 : wakeTime(timeoutNanoseconds: timeoutNanoseconds)
-        completions += takeEvents(deadline: deadline, wasBusy: wasBusy, handler, waitEnded)
+        let hasWork = completions > 0 || !turns.isEmpty || !events.isEmpty || !connectionPort.isEmpty
+        let waitNanoseconds = hasWork ? 0 : nanosecondsToNextWork(max: timeoutNanoseconds)
+        poller.poll(timeoutNanoseconds: waitNanoseconds)
+        now = poller.wakeTime
+        if waitNanoseconds > 0 { waitEnded() }
+        turnStart = martlet_monotonic_now()
+        admitConnections()
+        completions += serveConnections(handler)
         completions += completeBatches(handler)
-        startGatheredBatches()
+        sendResponses()
         return completions
     }
 
-    private var hasConnectionWork: Bool { connectionPort.hasWaitingConnections || !inputLimiter.output.isEmpty }
-
-    /// Takes events from the completion queue until it is empty, waiting for the first until `deadline`.
-    ///
-    /// The core reads from connections only while the queue is empty, and then from one connection per call. At the end of the
-    /// turn no further requests are taken, so that the queue empties, and every connection has a chance.
-    ///
-    /// - Parameter wasBusy: Whether the last round took longer than a turn. A wake-up has then probably arrived, after which
-    ///   the core's next call returns without reading.
-    private func takeEvents<Handler: CallHandler>(
-        deadline: UInt64, wasBusy: Bool, _ handler: Handler, _ waitEnded: () -> Void
-    ) -> Int {
-        var deadline = deadline != 0 && batches.beginSleep() ? deadline : 0
-        var completions = 0
-        var emptyPolls = 0
-        while true {
-            let event = unsafe grpc_completion_queue_next(queue, martlet_monotonic_time(deadline), nil)
-            if deadline != 0 {
-                // Further events are taken without waiting.
-                batches.endSleep()
-                deadline = 0
-                now = martlet_monotonic_now()
-                waitEnded()
-            }
-            guard unsafe event.type == GRPC_OP_COMPLETE else {
-                emptyPolls += 1
-                let hasBacklog =
-                    wasBusy || postponesRequests || inputLimiter.hasPausedConnections || hasConnectionWork
-                if !hasBacklog || emptyPolls == Self.emptyPollsPerTurn { break }
-                continue
-            }
-            completions += 1
-            if isTurnOver(after: completions) { postponesRequests = true }
-            let tag = unsafe CompletionTag(rawValue: UInt(bitPattern: event.tag))
-            complete(tag, succeeded: unsafe event.success != 0, handler)
-        }
-        return completions
-    }
-
-    /// Number of empty polls in a turn if connections or requests may be waiting.
-    private static let emptyPollsPerTurn = 8
-    /// Maximum number of new connections that the core receives per poll. Each of them causes up to three events until it is
-    /// closed, and the core handles one event per empty poll.
-    private static let maxConnectionsPerPoll = 2
-    /// Maximum duration in nanoseconds of a turn of the connections.
-    private static let maxTurnNanoseconds: UInt64 = 500_000_000
     /// Number of completions between two readings of the clock.
     private static let completionsPerClockReading = 16
 
+    var isTurnOver: Bool { martlet_monotonic_now() - turnStart >= settings.turnNanoseconds }
+
     private func isTurnOver(after completions: Int) -> Bool {
-        if completions >= settings.maxCompletionsPerPoll { return true }
-        return (hasCompressedMessages || completions % Self.completionsPerClockReading == 0)
-            && martlet_monotonic_now() - now >= settings.turnNanoseconds
+        (exchange(&hasCompressedMessages, with: false) || completions % Self.completionsPerClockReading == 0)
+            && isTurnOver
     }
 
-    /// Requests the next calls of the methods that the last turn postponed.
-    private func armPostponedRequests() {
-        postponesRequests = false
-        for registration in postponedRequests { arm(registration) }
-        postponedRequests.removeAll(keepingCapacity: true)
-    }
-
-    /// Gives paused connections another turn, in the order in which they were paused, once the requests of the previous turn have
-    /// arrived.
-    ///
-    /// Otherwise, connections could fill the core with more requests than the loop can handle. Requests arrive in the order in
-    /// which they were received.
-    private func beginTurn() {
-        let admittedCount = inputLimiter.requestCount
-        // The number of requests that have arrived is too low if clients have cancelled some of them.
-        if postponesRequests { busyNanoseconds = now - inputLimiter.turn } else { requestCount = admittedCount }
-        guard requestCount >= requestCountAtTurnEnd || now - inputLimiter.turn >= Self.maxTurnNanoseconds else {
-            return
-        }
-        requestCountAtTurnEnd = admittedCount
-        inputLimiter.beginTurn(now: now, busyNanoseconds: busyNanoseconds)
-        busyNanoseconds = 0
-        while inputLimiter.resumeNext(now: now), martlet_monotonic_now() - now < settings.turnNanoseconds {}
-    }
-
-    /// Handles completed batches until the turn is over. Returns the number of those that concern the handler.
-    private func completeBatches<Handler: CallHandler>(_ handler: Handler) -> Int {
-        batches.take(into: &doneBatches)
+    /// Passes new calls to the handler until the turn is over. Returns their number.
+    func deliverRequests<Handler: CallHandler>(_ handler: Handler) -> Int {
         var count = 0
-        var completions = 0
-        while count < doneBatches.count {
-            let done = doneBatches[count]
-            if done.tag.event != .finish { completions += 1 }
-            complete(done.tag, succeeded: done.succeeded, handler)
+        while let request = events.nextRequest() {
+            complete(request.tag, succeeded: request.succeeded, handler)
             count += 1
             if isTurnOver(after: count) { break }
         }
-        if count == doneBatches.count {
-            doneBatches.removeAll(keepingCapacity: true)
-        } else {
-            doneBatches.removeFirst(count)
+        return count
+    }
+
+    /// Handles the batches that have completed so far, until the turn is over. Returns the number of those that concern the handler.
+    private func completeBatches<Handler: CallHandler>(_ handler: Handler) -> Int {
+        var completions = 0
+        for _ in 0..<events.batchCount {
+            guard let done = events.nextBatch() else { break }
+            complete(done.tag, succeeded: done.succeeded, handler)
+            // Freeing the slot of a completed call is cheap, and must keep up with the arrival of calls.
+            if done.tag.event == .finish { continue }
+            completions += 1
+            if isTurnOver(after: completions) { break }
         }
         return completions
     }
 
-    /// End of a poll's wait, in nanoseconds on CLOCK_MONOTONIC; 0 if it must not wait.
-    private func wakeTime(timeoutNanoseconds: UInt64) -> UInt64 {
-        if timeoutNanoseconds == 0 { return 0 }
-        let (sum, overflows) = now.addingReportingOverflow(timeoutNanoseconds)
-        let times = [waitingCalls.first?.watchAt, nextDeadline, inputLimiter.nextResumeTime]
-        return times.reduce(overflows ? UInt64.max : sum) { min($0, $1 ?? .max) }
+    private func nanosecondsToNextWork(max limit: UInt64) -> UInt64 {
+        let time = min(waitingCalls.first?.watchAt ?? .max, nextDeadline ?? .max)
+        return min(limit, time - min(time, now))
     }
 
     /// Starts to watch for the cancellation and the deadline of unary calls that have been waiting for long.
@@ -155,15 +91,6 @@ extension GRPCServer {
 
     private func complete<Handler: CallHandler>(_ tag: CompletionTag, succeeded: Bool, _ handler: Handler) {
         guard let event = tag.event else { unreachable("a completion has an unknown tag") }
-        switch event {
-        case .wake:
-            waker.didWake()
-            return
-        case .shutdown:
-            hasShutDown = true
-            return
-        case .request, .finish, .close, .read, .send: break
-        }
         let slot = tag.slot
         assertAlways(slots[slot].generation == tag.generation && slots[slot].pendingCompletions > 0)
         slots[slot].pendingCompletions -= 1
@@ -173,7 +100,7 @@ extension GRPCServer {
         case .close: closeCompleted(slot: slot, handler)
         case .read: readCompleted(slot: slot, succeeded: succeeded, handler)
         case .send: sendCompleted(slot: slot, succeeded: succeeded, handler)
-        case .wake, .shutdown: break
+        case .wake, .shutdown: unreachable("the event belongs to a client, or to a closed server")
         }
         releaseIfDone(slot: slot)
     }
@@ -198,7 +125,7 @@ extension GRPCServer {
             if succeeded { handler.streamHalfClosed(call) }
             return
         }
-        let outcome = received.withMessage(limit: settings.maxReceiveMessageByteCount) { message in
+        let outcome = received.withMessage(limit: settings.http2.maxMessageByteCount) { message in
             lockedCounts.withLock { $0.received(slots[slot].registration, byteCount: message.byteCount) }
             handler.streamMessage(call, message: message)
         }

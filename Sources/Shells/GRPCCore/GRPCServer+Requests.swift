@@ -1,4 +1,5 @@
 internal import CGRPC
+internal import HTTP2Filter
 internal import Primitives
 internal import Synchronization
 
@@ -10,19 +11,22 @@ extension GRPCServer {
             free(slot: slot)
             return
         }
-        slots[slot].phase = .open
-        activeCalls += 1
-        if postponesRequests { postponedRequests.append(registration) } else { arm(registration) }
+        open(slot: slot)
         let call = callID(ofSlot: slot)
-        if activeCalls > settings.maxConcurrentCalls {
-            fail(call, EtcdError(.resourceExhausted, "grpc: too many calls at once"))
-        } else if registration == CallSlot.unregistered {
+        if registration == CallSlot.unregistered {
             rejectUnknownMethod(slot: slot)
         } else if registered[registration].kind == .bidirectional {
             opened(slot: slot, call, registered[registration], handler)
         } else {
             requested(slot: slot, call, registered[registration], handler)
         }
+    }
+
+    /// Marks the call of a slot as arrived, and requests the next call of its method.
+    func open(slot: Int) {
+        slots[slot].phase = .open
+        activeCalls += 1
+        arm(slots[slot].registration)
     }
 
     private func opened<Handler: CallHandler>(
@@ -39,7 +43,6 @@ extension GRPCServer {
     private func requested<Handler: CallHandler>(
         slot: Int, _ call: CallID, _ method: RegisteredMethod, _ handler: Handler
     ) {
-        requestCount += 1
         if method.kind == .serverStream {
             watchClose(slot: slot)
             watchDeadline(slot: slot)
@@ -49,7 +52,7 @@ extension GRPCServer {
             fail(call, EtcdError(.unknown, "EOF"))
             return
         }
-        let outcome = received.withMessage(limit: settings.maxReceiveMessageByteCount) { message in
+        let outcome = received.withMessage(limit: settings.http2.maxMessageByteCount) { message in
             countStart(slot: slot)
             lockedCounts.withLock { $0.received(slots[slot].registration, byteCount: message.byteCount) }
             switch (method.target, method.kind) {
@@ -74,19 +77,14 @@ extension GRPCServer {
                 call,
                 EtcdError(
                     .resourceExhausted,
-                    "grpc: received message after decompression larger than max \(settings.maxReceiveMessageByteCount)")
+                    "grpc: received message after decompression larger than max \(settings.http2.maxMessageByteCount)")
             )
         case .unreadable: fail(call, EtcdError(.internal, "grpc: failed to decompress the received message"))
-        case .tooLong(let byteCount):
-            fail(
-                call,
-                EtcdError(
-                    .resourceExhausted,
-                    "grpc: received message larger than max (\(byteCount) vs. \(settings.maxReceiveMessageByteCount))"))
+        case .rejected(let error): fail(call, error)
         }
     }
 
-    private func rejectUnknownMethod(slot: Int) {
+    func rejectUnknownMethod(slot: Int) {
         let path = unsafe withUnsafePointer(to: slots[slot].storage.pointee.details.method) { slice in
             unsafe Bytes(copying: slice)
         }

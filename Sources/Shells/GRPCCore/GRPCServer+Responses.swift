@@ -50,7 +50,8 @@ extension GRPCServer {
     package func fail(_ call: CallID, status: Int32, text: RawSpan) {
         guard let slot = openSlot(call) else { return }
         unsafe slots[slot].storage.pointee.status = grpc_status_code(status)
-        unsafe slots[slot].storage.pointee.status_details = Slices.copy(text)
+        let encoded = Bytes(text: PercentEncoding.printable(Bytes(copying: text)))
+        unsafe slots[slot].storage.pointee.status_details = Slices.copy(encoded.span.bytes)
         slots[slot].phase = .finishing
         countEnd(slot: slot, status: status)
         health.forget(call)

@@ -1,9 +1,12 @@
 internal import CGRPC
+internal import CGRPCShim
+internal import DequeModule
+internal import Edge
 package import Primitives
 
 extension GRPCServer {
     /// True if no call and no connection is left after `beginDrain`.
-    package var isDrained: Bool { hasShutDown && activeCalls == 0 }
+    package var isDrained: Bool { isDraining && connections.isEmpty && activeCalls == 0 }
 
     /// Rejects new connections and calls, and sends GOAWAY to clients. Calls in progress continue: the owner polls until
     /// `isDrained`, and calls `cancelAllCalls` after its own timeout.
@@ -12,7 +15,9 @@ extension GRPCServer {
         isDraining = true
         connectionPort.close()
         for call in health.watchingCalls { fail(call, EtcdError(.unavailable, "grpc: the server is stopping")) }
-        unsafe grpc_server_shutdown_and_notify(server, queue, CompletionTag(.shutdown).pointer)
+        poller.adopt()
+        now = martlet_monotonic_now()
+        for connection in connections.values { connection.beginDrain() }
     }
 
     /// Cancels all calls in progress and closes all connections. Only after `beginDrain`. The following polls notify the
@@ -20,8 +25,8 @@ extension GRPCServer {
     package func cancelAllCalls() {
         assertAlways(isDraining, "calls are cancelled only while draining")
         if isClosed { return }
-        unsafe grpc_server_cancel_all_calls(server)
-        inputLimiter.output.abortWrites()
+        sendResponses()
+        for connection in connections.values { connection.cancelCalls() }
     }
 
     /// Drains until all calls have completed, or cancels the rest after the timeout; then closes.
@@ -44,20 +49,13 @@ extension GRPCServer {
         close()
     }
 
-    /// Cancels all calls in progress without notifying the handler, and frees everything. Repeated calls have no effect.
+    /// Cancels all calls in progress without notifying the handler, and frees everything except the poller, which the owner may
+    /// still use and must close. Repeated calls have no effect.
     package func close() {
         if isClosed { return }
         assertAlways(!isPolling, "a server is not closed from its callbacks")
         beginDrain()
-        startGatheredBatches()
         cancelAllCalls()
-        finishClosing()
-    }
-
-    /// Frees a server whose initialization failed.
-    func abandon() {
-        connectionPort.close()
-        unsafe grpc_server_shutdown_and_notify(server, queue, CompletionTag(.shutdown).pointer)
         finishClosing()
     }
 
@@ -66,27 +64,22 @@ extension GRPCServer {
     /// Takes the remaining completions, which arrive soon because all calls are cancelled, and frees the core's objects.
     private func finishClosing() {
         isClosed = true
-        inputLimiter.close()
+        let shutdown = CompletionStorage()
+        defer { shutdown.destroy() }
+        unsafe grpc_server_shutdown_and_notify(
+            server, queue, martlet_queue_tag(shutdown.prepare(CompletionTag(.shutdown), events)))
         for slot in slots.indices where slots[slot].phase == .open {
             slots[slot].phase = .ended
             if slots[slot].pendingCompletions == 0 { free(slot: slot) }
         }
         while true {
-            batches.take(into: &doneBatches)
-            for done in doneBatches { discard(done.tag, succeeded: done.succeeded) }
-            doneBatches.removeAll()
-            if hasShutDown && slots.allSatisfy({ $0.phase == .free }) { break }
-            // Completed batches do not wake the queue.
-            let deadline = martlet_monotonic_now() + Self.closingPollNanoseconds
-            let event = unsafe grpc_completion_queue_next(queue, martlet_monotonic_time(deadline), nil)
-            guard unsafe event.type == GRPC_OP_COMPLETE else { continue }
-            discard(unsafe CompletionTag(rawValue: UInt(bitPattern: event.tag)), succeeded: unsafe event.success != 0)
+            sendResponses()
+            while let done = events.nextRequest() ?? events.nextBatch() { discard(done.tag, succeeded: done.succeeded) }
+            if hasShutDown, connections.isEmpty, slots.allSatisfy({ $0.phase == .free }) { break }
+            if events.isEmpty { poller.poll(timeoutNanoseconds: Self.closingPollNanoseconds) }
         }
-        waker.close()
-        unsafe grpc_completion_queue_shutdown(queue)
-        while unsafe grpc_completion_queue_next(queue, gpr_inf_future(GPR_CLOCK_MONOTONIC), nil).type
-            != GRPC_QUEUE_SHUTDOWN
-        {}
+        turns.removeAll()
+        entry.destroy()
         unsafe grpc_server_destroy(server)
         unsafe grpc_completion_queue_destroy(queue)
         for slot in slots { slot.destroy() }

@@ -5,22 +5,23 @@ internal import Primitives
 extension GRPCServer {
     /// Requests the next call of a registered method, or of any other method, from the core.
     func arm(_ registration: Int) {
-        if isDraining { return }
+        if isClosed { return }
         let slot = takeSlot()
         slots[slot].phase = .armed
         slots[slot].registration = registration
         slots[slot].flags = []
         slots[slot].pendingCompletions = 1
         let storage = unsafe slots[slot].storage
-        let tag = CompletionTag(.request, slot: slot, generation: slots[slot].generation)
+        let event = CompletionTag(.request, slot: slot, generation: slots[slot].generation)
+        let tag = unsafe martlet_queue_tag(slots[slot].completions.prepare(event, events))
         let error: grpc_call_error
         if registration == CallSlot.unregistered {
-            error = unsafe martlet_call_request_unregistered(storage, server, queue, tag.pointer)
+            error = unsafe martlet_call_request_unregistered(storage, server, queue, tag)
         } else {
             let readsFirstMessage = registered[registration].kind != .bidirectional
             let handle = unsafe registered[registration].handle
             error = unsafe martlet_call_request_registered(
-                storage, server, handle, readsFirstMessage ? 1 : 0, queue, tag.pointer)
+                storage, server, handle, readsFirstMessage ? 1 : 0, queue, tag)
         }
         assertAlways(error == GRPC_CALL_OK, "the core rejected a request: \(error.rawValue)")
     }
@@ -46,7 +47,7 @@ extension GRPCServer {
         CallID(index: UInt32(slot), generation: slots[slot].generation)
     }
 
-    /// Adds a batch of operations, which starts at the end of the poll or together with 63 others.
+    /// Adds a batch of operations, which starts after the turn of a connection, at the end of the poll, or together with 63 others.
     @inline(__always)
     func start(_ operations: Int, slot: Int, event: CompletionTag.Event) {
         slots[slot].pendingCompletions += 1
@@ -57,22 +58,18 @@ extension GRPCServer {
     /// Maximum number of batches that start together. The first must not wait for long.
     private static let maxGatheredBatches = 64
 
-    /// Starts the batches added since the last time, at the beginning and at the end of each poll.
+    /// Starts the batches added since the last time.
     ///
-    /// The core processes them together, and sends all messages of a connection with one `sendmsg`.
+    /// The core processes them together, and writes all messages of a connection at once.
     func startGatheredBatches() {
         if gatheredBatches.isEmpty { return }
-        unsafe martlet_within_core(
-            { context in
-                guard let context = unsafe context else { unreachable("a callback without its server") }
-                unsafe Unmanaged<GRPCServer>.fromOpaque(context).takeUnretainedValue().executeGatheredBatches()
-            }, Unmanaged.passUnretained(self).toOpaque())
+        entry.run(announcesCalls: false, executeGatheredBatches)
     }
 
     private func executeGatheredBatches() {
         for batch in gatheredBatches {
             let tag = CompletionTag(batch.event, slot: batch.slot, generation: slots[batch.slot].generation)
-            let completion = unsafe slots[batch.slot].batchStorage.prepare(tag, batches)
+            let completion = unsafe slots[batch.slot].completions.prepare(tag, events)
             let error = unsafe martlet_call_execute(slots[batch.slot].storage, UInt32(batch.operations), completion)
             assertAlways(error == GRPC_CALL_OK, "the core rejected a batch: \(error.rawValue)")
         }
@@ -116,6 +113,7 @@ extension GRPCServer {
         forgetResponse(slot: slot)
         unsafe martlet_call_reset(slots[slot].storage)
         slots[slot].phase = .free
+        slots[slot].connection = nil
         slots[slot].generation &+= 1
         freeSlots.append(slot)
     }

@@ -1,6 +1,8 @@
 internal import CGRPC
-package import Certificates
+internal import CGRPCShim
 internal import DequeModule
+package import Edge
+internal import HTTP2Filter
 internal import HeapModule
 package import Primitives
 internal import Synchronization
@@ -11,10 +13,10 @@ internal import Synchronization
 ///
 /// ```swift
 /// let server = try GRPCServer(methods: [GRPCMethod(path: "/etcdserverpb.KV/Range", kind: .unary)], settings: .init())
-/// let acceptor = try Acceptor(settings: .init(), ports: [server.connectionPort])
-/// try acceptor.listen(on: ListenAddress(host: "127.0.0.1", port: 2379))
-/// try acceptor.start()
-/// let waker = server.waker                     // for other threads: append work to a queue, then waker.wake()
+/// let acceptor = try Acceptor(name: "acceptor", settings: .init(), budget: DescriptorBudget(.clients))
+/// try acceptor.listen(on: ListenAddress(host: "127.0.0.1", port: 2379), serving: .init(grpc: [server.connectionPort.sink()]))
+/// acceptor.start()
+/// let poller = server.poller                   // for other threads: append work to a queue, then poller.wake()
 /// while running {
 ///     server.poll(handler, timeoutNanoseconds: 100_000_000)   // calls handler.unaryCall(...) etc.
 ///     // the owner's own work: apply, ticks, queues of other threads; responds with server.respond(to: call, ...)
@@ -26,7 +28,7 @@ internal import Synchronization
 /// ```
 ///
 /// * `close`, `drain` and `poll` must not be called from a callback. All other functions may.
-/// * Only `waker`, `connectionPort`, `counts` and the functions of `CallCounter` may be used from other threads.
+/// * Only `poller`, `connectionPort`, `counts` and the functions of `CallCounter` may be used from other threads.
 /// * The handler identifies a call by its `CallID`, and responds from the callback or later. Functions ignore the ID of a call
 ///   that has ended, so that a response may cross with the client's cancellation.
 /// * A unary call gets one `respond` or `fail`. A stream gets any number of `send`s, each after the `sendCompleted` of the last,
@@ -75,8 +77,6 @@ package final class GRPCServer: CallTransport {
     var registered: [RegisteredMethod] = []
     var slots: [CallSlot] = []
     var freeSlots: [Int] = []
-    /// The common names of clients by subject. Parsing a certificate takes much longer than a call.
-    var commonNames: [Bytes: Bytes] = [:]
     /// Unary calls in the order of their arrival. A call that has no response at `watchAt` is watched.
     var waitingCalls = Deque<WaitingCall>()
     /// Deadlines of calls that did not receive a response at once. Some of them may have received it since.
@@ -92,14 +92,6 @@ package final class GRPCServer: CallTransport {
     /// Statistics of calls, by index in `registered`.
     let lockedCounts = Mutex(GRPCCallCounts())
     package var counts: GRPCCallCounts { lockedCounts.withLock { $0 } }
-    /// Methods whose next request is taken in the next turn, and whether the current turn takes no more requests.
-    var postponedRequests: [Int] = []
-    var postponesRequests = false
-    /// Number of unary requests that have arrived, and the number at which the current turn of the connections ends.
-    var requestCount = 0
-    var requestCountAtTurnEnd = 0
-    /// Time in nanoseconds from the start of this turn until its last poll that postponed requests.
-    var busyNanoseconds: UInt64 = 0
     /// Whether the current poll has received a compressed message. A single one can take the time of a turn.
     var hasCompressedMessages = false
     var isDraining = false
@@ -114,56 +106,52 @@ package final class GRPCServer: CallTransport {
     /// Current time in nanoseconds on CLOCK_MONOTONIC.
     package var clockNanoseconds: UInt64 { martlet_monotonic_now() }
 
-    /// Wakes the loop from any thread.
-    package let waker: GRPCWaker
+    /// The poller of the server's connections. The owner can use it for other connections and for wake-ups.
+    package let poller: Poller
     /// Accepts connections from any thread.
     package let connectionPort: GRPCConnectionPort
-    /// Divides the input of client connections into turns.
-    let inputLimiter: InputLimiter
-    /// Batches that start together at the beginning or the end of a poll.
+    let filterContext: FilterContext
+    let channelArguments = ChannelArguments.server
+    /// The connections by number, until the core has ended their calls.
+    var connections: [UInt64: ClientConnection] = [:]
+    var lastConnectionNumber: UInt64 = 0
+    /// The connections that wait for their turn.
+    var turns = Deque<ClientConnection>()
+    /// The sum of the connections' `countedByteCount`.
+    var requestByteCount = 0
+    /// Start of the current poll's work after its wait, in nanoseconds on CLOCK_MONOTONIC.
+    var turnStart: UInt64 = 0
+    /// Batches that start together.
     var gatheredBatches: [GatheredBatch] = []
-    /// Completed batches.
-    let batches: BatchCompletions
-    /// Completed batches that the loop has taken from `batches`, but not handled yet.
-    var doneBatches: [BatchCompletions.Completion] = []
+    let events: CoreEvents
+    let entry: CoreEntry
 
     /// Creates a server for `methods`. It serves the connections given to `connectionPort`.
-    ///
-    /// - Parameter certificates: The certificates for TLS connections; nil to reject them.
-    package init(
-        methods: [GRPCMethod], settings: GRPCServerSettings, certificates: CertificateStore? = nil
-    ) throws(GRPCError) {
+    package init(methods: [GRPCMethod], settings: GRPCServerSettings) throws(GRPCError) {
         assertAlways(GRPCLibrary.isStarted)
         guard GRPCLibrary.isSupported else { throw .unsupportedCore(version: GRPCLibrary.version) }
+        do { poller = try Poller() } catch { throw .network(error) }
         self.settings = settings
         services = ServiceNames(paths: methods.map(\.path) + HealthService.paths)
-        guard let queue = unsafe grpc_completion_queue_create_for_next(nil) else {
-            unreachable("the core creates queues, or ends the process")
-        }
-        unsafe self.queue = queue
-        waker = unsafe GRPCWaker(queue: queue)
-        connectionPort = GRPCConnectionPort(
-            credentials: certificates.map { TLSServerCredentials($0) }, waker: waker)
-        inputLimiter = InputLimiter(limits: settings.frameLimits, waker: waker, certificates: certificates)
-        var arguments = ChannelArguments(settings: settings)
-        connectionPort.add(to: &arguments)
-        unsafe arguments.add(pointer: inputLimiter.argumentValue, forKey: InputLimiter.argument)
-        guard let server = unsafe arguments.withArguments({ unsafe grpc_server_create($0, nil) }) else {
-            unreachable("the core creates servers, or ends the process")
-        }
-        unsafe self.server = server
+        filterContext = FilterContext(settings: settings.http2)
+        connectionPort = GRPCConnectionPort(poller: poller)
+        events = CoreEvents(poller: poller)
+        entry = CoreEntry()
+        guard let queue = unsafe OpaquePointer(martlet_create_callback_queue()),
+            let server = unsafe channelArguments.withArguments({ unsafe grpc_server_create($0, nil) })
+        else { unreachable("the core creates queues and servers, or ends the process") }
+        unsafe (self.queue, self.server) = (queue, server)
         unsafe grpc_server_register_completion_queue(server, queue, nil)
-        batches = BatchCompletions(waker: waker)
-        do {
+        do throws(GRPCError) {
             try register(methods)
-            try unsafe connectionPort.open(on: server)
+            unsafe grpc_server_start(server)
+            now = martlet_monotonic_now()
+            armAll()
+            guard passesSelfTest() else { throw .selfTestFailed }
         } catch {
-            abandon()
+            close()
             throw error
         }
-        unsafe grpc_server_start(server)
-        now = martlet_monotonic_now()
-        armAll()
     }
 
     deinit {
@@ -195,6 +183,6 @@ package final class GRPCServer: CallTransport {
         for registration in registered.indices {
             for _ in 0..<registered[registration].outstandingRequests { arm(registration) }
         }
-        for _ in 0..<max(1, settings.outstandingUnknownRequests) { arm(CallSlot.unregistered) }
+        arm(CallSlot.unregistered)
     }
 }

@@ -2,7 +2,7 @@ internal import CGRPC
 internal import Primitives
 internal import Synchronization
 
-/// Wakes the loop of a server or a client from any thread.
+/// Wakes the loop of a client from any thread.
 ///
 /// Several calls before the loop wakes up have the effect of one.
 ///

@@ -1,5 +1,6 @@
 internal import CGRPC
 internal import CGRPCShim
+internal import HTTP2Filter
 internal import Primitives
 
 /// A received message, which owns the core's memory.
@@ -7,8 +8,8 @@ internal import Primitives
 struct ReceivedMessage: ~Copyable {
     enum Outcome {
         case delivered
-        /// The message exceeds the limit; its length in bytes is given.
-        case tooLong(Int)
+        /// The filter has replaced an invalid message.
+        case rejected(EtcdError)
         /// The decompressed message exceeds the limit.
         case tooLongDecompressed
         /// The compressed data is invalid.
@@ -29,13 +30,15 @@ struct ReceivedMessage: ~Copyable {
 
     /// Calls `body` with the message if it has at most `limit` bytes. Copies the bytes only if they arrived in several chunks.
     consuming func withMessage(limit: Int, _ body: (RawSpan) -> Void) -> Outcome {
-        let byteCount = unsafe grpc_byte_buffer_length(buffer)
-        if byteCount > limit { return .tooLong(byteCount) }
+        func deliver(_ message: RawSpan) -> Outcome {
+            if let error = MessageFraming.rejection(of: message, limit: limit) { return .rejected(error) }
+            body(message)
+            return .delivered
+        }
         var start: UnsafePointer<UInt8>?
         var length = 0
         if unsafe martlet_received_contiguous(buffer, &start, &length) != 0 {
-            body(unsafe UnsafeRawBufferPointer(start: start, count: length).bytes)
-            return .delivered
+            return deliver(unsafe UnsafeRawBufferPointer(start: start, count: length).bytes)
         }
         var copy = unsafe grpc_slice()
         guard unsafe martlet_received_copy(buffer, &copy) != 0 else { return .unreadable }
@@ -45,8 +48,7 @@ struct ReceivedMessage: ~Copyable {
             if compression != GRPC_COMPRESS_NONE {
                 return unsafe Self.unpack(bytes, isGzip: compression == GRPC_COMPRESS_GZIP, limit: limit, body)
             }
-            body(unsafe bytes.bytes)
-            return .delivered
+            return deliver(unsafe bytes.bytes)
         }
         unsafe grpc_slice_unref(copy)
         return outcome

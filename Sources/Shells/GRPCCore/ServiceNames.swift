@@ -14,7 +14,7 @@ struct ServiceNames {
     /// Returns the error for a path that is not registered.
     func error(forPath path: Bytes) -> EtcdError {
         guard let (service, method) = Self.split(path) else {
-            return EtcdError(.unimplemented, "malformed method name: \(Self.quoted(path))")
+            return EtcdError(.unimplemented, "malformed method name: \(path.quotedPrefix)")
         }
         if names.contains(service) {
             return EtcdError(.unimplemented, "unknown method \(method.text) for service \(service.text)")
@@ -28,15 +28,5 @@ struct ServiceNames {
         let name = path.first == slash ? path.dropFirst() : path[...]
         guard let last = name.lastIndex(of: slash) else { return nil }
         return (Bytes(name[..<last]), Bytes(name[(last + 1)...]))
-    }
-
-    /// Quotes a text like Go's `%q`. HTTP/2 allows only printable characters in a path, two of which are escaped.
-    private static func quoted(_ path: Bytes) -> String {
-        var quoted = "\""
-        for character in path.text {
-            if character == "\"" || character == "\\" { quoted.append("\\") }
-            quoted.append(character)
-        }
-        return quoted + "\""
     }
 }

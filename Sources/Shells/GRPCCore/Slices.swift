@@ -1,4 +1,5 @@
 internal import CGRPC
+internal import HTTP2Filter
 internal import Primitives
 
 extension UnsafeRawBufferPointer {
@@ -55,6 +56,29 @@ enum Slices {
             if part.count > 0 { unsafe take(martlet_slice_sharing(owner, part.baseAddress, part.count)) }
         }
         unsafe grpc_slice_unref(owner)
+    }
+
+    /// Calls `body` with the bytes of slices in order. Short slices, of which the core writes about ten per response, are joined in
+    /// temporary memory. Only runs of at least `HTTP2Filter.minLentByteCount` bytes are the slices' own memory.
+    static func forEachRun(of slices: UnsafeMutableBufferPointer<grpc_slice>, _ body: (UnsafeRawBufferPointer) -> Void)
+    {
+        guard let first = slices.baseAddress else { return }
+        unsafe withUnsafeTemporaryAllocation(byteCount: HTTP2Filter.minLentByteCount - 1, alignment: 1) { joined in
+            var count = 0
+            for index in 0..<slices.count {
+                let bytes = unsafe UnsafeRawBufferPointer(slice: first + index)
+                if count > 0, count + bytes.count > joined.count {
+                    unsafe body(UnsafeRawBufferPointer(rebasing: joined[..<exchange(&count, with: 0)]))
+                }
+                guard bytes.count <= joined.count else {
+                    unsafe body(bytes)
+                    continue
+                }
+                unsafe UnsafeMutableRawBufferPointer(rebasing: joined[count...]).copyMemory(from: bytes)
+                count += bytes.count
+            }
+            if count > 0 { unsafe body(UnsafeRawBufferPointer(rebasing: joined[..<count])) }
+        }
     }
 
     /// Keeps an array alive until the core has sent it.

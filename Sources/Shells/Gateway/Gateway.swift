@@ -1,4 +1,3 @@
-internal import HTTP
 internal import NIOCore
 internal import NIOPosix
 internal import Synchronization
@@ -39,14 +38,16 @@ package final class Gateway: Sendable {
     /// - Throws: An `IOError` if the address is not available.
     @discardableResult
     package func listen(host: String, port: UInt16) throws -> UInt16 {
-        let listener = try ServerBootstrap(group: group)
+        let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.backlog, value: 4096)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelOption(.autoRead, value: false)
             .childChannelOption(.socketOption(.so_keepalive), value: 1)
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelInitializer { [self] client in connect(client) }
-            .bind(host: host, port: Int(port)).wait()
+        // As in Go, 0.0.0.0 includes IPv6, unless the system has none.
+        let both = host == "0.0.0.0" ? try? bootstrap.bind(host: "::", port: Int(port)).wait() : nil
+        let listener = try both ?? bootstrap.bind(host: host, port: Int(port)).wait()
         let interval = TimeAmount.nanoseconds(retryNanoseconds)
         listener.eventLoop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { [self] _ in retryInactive() }
         return UInt16(listener.localAddress?.port ?? 0)

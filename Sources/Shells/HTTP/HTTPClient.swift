@@ -1,7 +1,7 @@
+package import Edge
 package import HTTPMessages
 package import NIOCore
 package import NIOHTTP1
-internal import NIOPosix
 package import Primitives
 
 /// A request with a small body.
@@ -38,31 +38,30 @@ package struct HTTPClientResponse: Sendable {
 
 /// An HTTP/1.1 client. Like Go's client, it keeps connections open for later requests. Used only on one event loop.
 package final class HTTPClient {
-    package let eventLoop: any EventLoop
-    private let connectTimeout: TimeAmount
-    private let tls: TLSHandlers?
+    package var eventLoop: any EventLoop { poller }
+    private let poller: Poller
+    private let dialer: Dialer
+    /// The open connections, including those of `connect`.
+    private var channels: [ObjectIdentifier: any Channel] = [:]
     /// Idle connections, the most recently used last.
     private var idle: [HTTPEndpoint: [HTTPClientConnection]] = [:]
     private var isStopped = false
     private let maxIdleCount: Int
 
-    /// - Parameters:
-    ///   - tls: Encrypts connections to `https` and `unixs` endpoints; nil to reject these.
-    ///   - maxIdleCount: Maximum number of idle connections per endpoint.
-    package init(
-        eventLoop: any EventLoop, connectTimeoutMilliseconds: Int64, tls: TLSHandlers? = nil, maxIdleCount: Int = 4
-    ) {
+    /// Size in bytes of a connection's unsent output above which it is not writable.
+    private static let maxUnsentByteCount = 64 << 10
+
+    /// - Parameter maxIdleCount: Maximum number of idle connections per endpoint.
+    package init(on poller: Poller, dialer: Dialer, maxIdleCount: Int = 4) {
+        self.poller = poller
+        self.dialer = dialer
         self.maxIdleCount = maxIdleCount
-        self.eventLoop = eventLoop
-        self.tls = tls
-        connectTimeout = .milliseconds(connectTimeoutMilliseconds)
     }
 
-    /// Closes all idle connections. No connection is kept open from now on.
+    /// Closes all connections. No connection is opened from now on.
     package func stop() {
         isStopped = true
-        for connection in idle.values.joined() { connection.close() }
-        idle = [:]
+        for channel in channels.values { channel.close(promise: nil) }
     }
 
     // MARK: Requests
@@ -105,36 +104,20 @@ package final class HTTPClient {
     /// Opens a connection for a handler that writes `HTTPClientRequestPart`s and reads `HTTPClientResponsePart`s. It can
     /// stream bodies of any length.
     package func connect(to endpoint: HTTPEndpoint, _ handler: any ChannelHandler) -> EventLoopFuture<any Channel> {
-        let tls = endpoint.isSecure ? tls : nil
-        if endpoint.isSecure, tls == nil {
-            return eventLoop.makeFailedFuture(HTTPClientError.secure(endpoint.authority))
-        }
-        let handler = NIOLoopBound(handler, eventLoop: eventLoop)
-        let bootstrap = ClientBootstrap(group: eventLoop)
-            .connectTimeout(connectTimeout)
-            .channelOption(.socketOption(.so_keepalive), value: 1)
-            .channelOption(.tcpOption(.tcp_nodelay), value: 1)
-            .channelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    let pipeline = channel.pipeline.syncOperations
-                    try tls?.add(to: pipeline, host: endpoint.host)
-                    try pipeline.addHandler(HTTPRequestEncoder())
-                    // After a response that changes the protocol, the decoder keeps all further input.
-                    try pipeline.addHandler(ByteToMessageHandler(HTTPResponseDecoder(), maximumBufferSize: 256 << 10))
-                    try pipeline.addHandler(handler.value)
-                }
-            }
-        switch endpoint.address {
-        case .host(let host, let port):
-            // Only host names need a lookup, which runs on another thread.
-            guard let address = try? SocketAddress(ipAddress: host, port: port) else {
-                return bootstrap.resolvingIndependently(on: eventLoop).connect(host: host, port: port)
-            }
-            return bootstrap.connect(to: address).flatMapErrorThrowing {
-                throw HTTPClientError.connect("\(host.contains(":") ? "[\(host)]" : host):\(port)", $0)
-            }
-        case .socketFile(let path): return bootstrap.connect(unixDomainSocketPath: path)
-        }
+        let promise = poller.makePromise(of: Connection.self)
+        dialer.connect(to: endpoint) { promise.completeWith($0.mapError { $0 }) }
+        return promise.futureResult.assumeIsolated().flatMapThrowing { [self] connection -> any Channel in
+            guard !isStopped else { throw HTTPClientError.closed }
+            let channel = ConnectionChannel(
+                connection, on: poller, maxUnsentByteCount: Self.maxUnsentByteCount, allowsHalfClosure: false)
+            let id = ObjectIdentifier(channel)
+            channels[id] = channel
+            channel.closeFuture.assumeIsolated().whenComplete { [self] _ in channels[id] = nil }
+            // After a response that changes the protocol, the decoder keeps all further input.
+            let decoder = ByteToMessageHandler(HTTPResponseDecoder(), maximumBufferSize: 256 << 10)
+            try channel.activate { try $0.addHandlers([HTTPRequestEncoder(), decoder, handler]) }
+            return channel
+        }.nonisolated()
     }
 
     /// Returns the head of a request to a server.

@@ -50,6 +50,8 @@ final class HTTPClientConnection: ChannelInboundHandler {
         self.endpoint = endpoint
         self.client = client
         exchange = Exchange(request: request, promise: promise)
+        // The TLS handshake with a frozen server must not extend the request.
+        close(after: .milliseconds(request.timeoutMilliseconds), .timeout)
     }
 
     /// Sends another request on an idle connection.
@@ -87,6 +89,7 @@ final class HTTPClientConnection: ChannelInboundHandler {
     // MARK: Request
 
     func channelActive(context: ChannelHandlerContext) {
+        guard exchange != nil else { return context.close(promise: nil) }
         self.context = context
         send()
     }

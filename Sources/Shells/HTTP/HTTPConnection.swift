@@ -1,3 +1,4 @@
+internal import Edge
 package import HTTPMessages
 package import NIOCore
 package import NIOHTTP1
@@ -60,11 +61,12 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     private let table: HTTPConnectionTable
     private let settings: HTTPServerSettings
     private let port: HTTPPort
-    private let isSecure: Bool
     private var context: ChannelHandlerContext?
     private var state = State.idle
     /// The current request; nil between requests.
     private var request: ReceivedRequest?
+    /// The memory that is reserved for the header fields of the current request, in bytes.
+    private var headByteCount = 0
     /// Whether the connection closes after the current response.
     private var isLastRequest = false
     /// Whether to read from the socket as soon as the connection allows it.
@@ -74,15 +76,11 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     private var timer: Scheduled<Void>?
     private var output: OutputProgress
 
-    init(
-        id: HTTPConnectionTable.ID?, table: HTTPConnectionTable, settings: HTTPServerSettings, port: HTTPPort,
-        isSecure: Bool = false
-    ) {
+    init(id: HTTPConnectionTable.ID?, table: HTTPConnectionTable, settings: HTTPServerSettings, port: HTTPPort) {
         self.id = id
         self.table = table
         self.settings = settings
         self.port = port
-        self.isSecure = isSecure
         output = OutputProgress(settings)
     }
 
@@ -124,6 +122,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
 
     private func end() {
         state = .closing
+        releaseHead()
         if let id { table.release(id) }
     }
 
@@ -180,7 +179,9 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         switch state {
         case .blocked: if context.channel.isWritable { endResponse(context) }
         case .streaming(let stream, let writer): if stream.isWritable { writer.becameWritable(stream) }
-        case .exchanging: reportAccepted(context)
+        case .exchanging:
+            updateResponse(context)
+            reportAccepted(context)
         default: break
         }
         context.fireChannelWritabilityChanged()
@@ -209,6 +210,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
 
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         if settings.progressExtendsTimeout { waitStart = .now() }
+        if case .reading = state, let id { table.setWaiting(id, true) }
         // The decoder may be gone, so that the data is not a part of a request.
         if case .upgrading = state { return abort(context) }
         switch (unwrapInboundIn(data), state) {
@@ -223,17 +225,15 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
 
     private func begin(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
         waitStart = .now()
-        // Like Go's server, enforces the rules for the Host header in HTTP/1.1 (RFC 9112, section 3.2).
-        let hosts = head.headers["host"].count
-        guard hosts <= 1 else { return reject(.invalidRequest(400, ": too many Host headers")) }
-        guard hosts == 1 || head.version.minor == 0 else {
-            return reject(.invalidRequest(400, ": missing required Host header"))
-        }
+        if let rejection = head.hostRejection { return reject(rejection) }
+        let byteCount = head.excessByteCount
+        guard table.reserveBuffer(byteCount: byteCount, heldByteCount: 0) else { return reject(.invalidRequest(431)) }
+        headByteCount = byteCount
         let fields = head.headers.map { HTTPField($0.name, $0.value) }
         let action: HTTPAction
         if let content = HTTPRequest(method: head.method.rawValue, target: head.uri, fields: fields) {
             var received = ReceivedRequest(head: head, content: content)
-            action = port.decide(&received, isSecure: isSecure, self)
+            action = port.decide(&received, isSecure: context.origin?.isSecure == true, self)
             request = received
         } else if head.method == .CONNECT || head.uri == "*" {
             // These requests do not identify a resource (RFC 9112, sections 3.2.3 and 3.2.4).
@@ -272,11 +272,13 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         request?.bodyByteCount += chunk.readableBytes
         if case .receive(let receiver) = action { receiver.receive(chunk) }
         if action.bufferedByteCount == nil { return }
-        guard table.reserveBuffer(byteCount: chunk.readableBytes, heldByteCount: byteCount) else {
+        guard table.reserveBuffer(byteCount: chunk.readableBytes, heldByteCount: headByteCount + byteCount) else {
             return reject(.invalidRequest(413))
         }
         request?.content.body += chunk.readableBytesView
     }
+
+    private func releaseHead() { table.releaseBuffer(byteCount: exchange(&headByteCount, with: 0)) }
 
     private func releaseBody() {
         guard case .reading(let action) = state, action.bufferedByteCount != nil, let request else { return }
@@ -286,8 +288,10 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     private func perform(_ action: HTTPAction, _ trailers: HTTPHeaders?, _ context: ChannelHandlerContext) {
         releaseBody()
         state = .responding
+        if let id { table.setWaiting(id, false) }
         switch action {
         case .respond(let response): respond(response)
+        case .exchange where !table.admitsExchange, .upgrade where !table.admitsExchange: respond(.tooManyRequests)
         case .receive(let receiver): receiver.end(trailers: trailers?.map { HTTPField($0.name, $0.value) } ?? [])
         case .stream(let fields, let writer):
             let bound = NIOLoopBound((self, writer), eventLoop: context.eventLoop)
@@ -374,6 +378,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
             exchange.isBlocked = true
             state = .exchanging(exchange)
             context.flush()
+            updateResponse(context)
             reportAccepted(context)
         case .end(let bytes):
             if !bytes.isEmpty { write(bytes, context) }
@@ -442,9 +447,12 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     /// a single read from the socket can contain thousands of requests.
     private func endResponse(_ context: ChannelHandlerContext) {
         let closes = isLastRequest
+        defer { updateResponse(context) }
         request = nil
+        releaseHead()
         waitStart = .now()
         output = OutputProgress(settings)
+        if let id { table.setWaiting(id, true) }
         guard closes || context.channel.isWritable else {
             state = .blocked
             return context.flush()
@@ -455,6 +463,10 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         context.writeAndFlush(wrapOutboundOut(.end(nil))).assumeIsolated().whenSuccess { self.closeOutput() }
         // The rest of a rejected request is discarded, even if its receiver was behind.
         readIfAllowed(context)
+    }
+
+    private func updateResponse(_ context: ChannelHandlerContext) {
+        if let id { table.updateResponse(id, of: context.channel) }
     }
 
     /// Closes the connection after the client has received the response, which the socket has accepted.

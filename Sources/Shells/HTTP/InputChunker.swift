@@ -4,7 +4,7 @@ internal import NIOCore
 /// Passes the input of a connection to the decoder in small chunks, one for each `read`. Used only on its event loop.
 ///
 /// Pipelined requests that wait take many times as much memory when they are decoded. A read from the socket can return
-/// 64 KiB. After the client's FIN, SwiftNIO even reads the whole receive buffer without a request.
+/// 64 KiB. After the client's FIN, the channel even reads the whole receive buffer without a request.
 ///
 /// No input passes after a close, because the later handlers may have dropped some input or removed the decoder.
 final class InputChunker: ChannelDuplexHandler {

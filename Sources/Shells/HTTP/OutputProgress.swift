@@ -1,8 +1,6 @@
 internal import NIOCore
 
 /// The progress of a connection's unsent output. It distinguishes a slow client from a stalled client.
-///
-/// The promises of writes cannot show this progress: TLS completes all promises of one flush together.
 struct OutputProgress {
     private let period: TimeAmount
     private var unsentByteCount = 0
@@ -12,7 +10,7 @@ struct OutputProgress {
 
     /// Samples a channel's output. Returns true if output is unsent, and its size has changed within the permitted period.
     mutating func update(_ channel: any Channel) -> Bool {
-        let byteCount = (try? channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
+        let byteCount = channel.unsentOutputByteCount
         if byteCount != unsentByteCount { (unsentByteCount, lastChange) = (byteCount, .now()) }
         return byteCount > 0 && .now() - lastChange < period
     }

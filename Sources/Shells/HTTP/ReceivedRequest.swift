@@ -27,6 +27,24 @@ struct ReceivedRequest {
 }
 
 extension HTTPRequestHead {
+    /// Approximate memory of a field in bytes, in addition to its text.
+    private static let fieldOverheadByteCount = 160
+    /// Memory in bytes of an ordinary head, which belongs to the slot of a connection and needs no reservation.
+    private static let freeByteCount = 4096
+
+    /// Approximate memory of the head and of its `HTTPRequest` beyond that of an ordinary head, in bytes.
+    var excessByteCount: Int {
+        let fields = headers.reduce(0) { $0 + $1.name.utf8.count + $1.value.utf8.count + Self.fieldOverheadByteCount }
+        return max(0, fields + 2 * uri.utf8.count - Self.freeByteCount)
+    }
+
+    /// The response if the head violates the rules for the Host header, which Go's server enforces (RFC 9112, section 3.2).
+    var hostRejection: HTTPResponse? {
+        let count = headers["host"].count
+        if count > 1 { return .invalidRequest(400, ": too many Host headers") }
+        return count == 1 || version.minor == 0 ? nil : .invalidRequest(400, ": missing required Host header")
+    }
+
     /// The head with texts that can be compared in linear time. The target and the names of fields are ASCII.
     var streamSafe: HTTPRequestHead {
         HTTPRequestHead(

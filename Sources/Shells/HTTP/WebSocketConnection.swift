@@ -190,6 +190,7 @@ final class WebSocketConnection: ChannelInboundHandler {
     private func write(_ line: Bytes, _ context: ChannelHandlerContext) {
         let text = line.last == UInt8(ascii: "\n") ? line.dropLast() : line[...]
         if !text.isEmpty { write(.text, context.channel.allocator.buffer(bytes: text), context) }
+        table.updateResponse(id, of: context.channel)
     }
 
     @discardableResult
@@ -216,6 +217,7 @@ final class WebSocketConnection: ChannelInboundHandler {
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
+        table.updateResponse(id, of: context.channel)
         if isBlocked { reportAccepted(context) }
         context.fireChannelWritabilityChanged()
     }

@@ -1,8 +1,8 @@
+internal import Edge
 internal import HTTP
 internal import HTTPMessages
 package import Membership
 internal import NIOCore
-internal import NIOPosix
 internal import PeerProtocol
 package import Primitives
 
@@ -46,18 +46,10 @@ package struct ClusterQuery: Sendable {
     }
 
     private func first<Value>(_ urls: [Bytes], _ path: String, _ parse: (HTTPClientResponse) -> Value?) -> Value? {
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-        defer { try? group.syncShutdownGracefully() }
-        let (loop, settings) = (group.next(), settings)
         let request = HTTPClientRequest(path: path, timeoutMilliseconds: timeoutMilliseconds)
         for endpoint in PeerEndpoints(urls).all {
             do {
-                let response = try loop.flatSubmit {
-                    HTTPClient(
-                        eventLoop: loop, connectTimeoutMilliseconds: settings.dialTimeoutMilliseconds,
-                        tls: settings.clientTLS
-                    ).send(request, to: endpoint)
-                }.wait()
+                let response = try send(request, to: endpoint)
                 if response.status == 200, let value = parse(response) { return value }
                 log(endpoint, path, "status \(response.status)")
             } catch {
@@ -65,6 +57,19 @@ package struct ClusterQuery: Sendable {
             }
         }
         return nil
+    }
+
+    private func send(_ request: HTTPClientRequest, to endpoint: HTTPEndpoint) throws -> HTTPClientResponse {
+        let poller = try Poller()
+        defer { poller.close() }
+        let client = HTTPClient(on: poller, dialer: Dialer(settings.dialer, on: poller))
+        defer { client.stop() }
+        var outcome: Result<HTTPClientResponse, any Error>?
+        client.send(request, to: endpoint).assumeIsolated().whenComplete { outcome = $0 }
+        while true {
+            if let outcome { return try outcome.get() }
+            poller.poll(timeoutNanoseconds: .max)
+        }
     }
 
     private func log(_ endpoint: HTTPEndpoint, _ path: String, _ error: String) {

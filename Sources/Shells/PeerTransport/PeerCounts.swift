@@ -2,7 +2,7 @@ package import Metrics
 package import Primitives
 internal import Synchronization
 
-/// Counters of the transport for metrics (`etcd_network_*`). Written on the transport's thread, readable from any
+/// Counters of the transport for metrics (`etcd_network_*`). Written in the transport's poll, readable from any
 /// thread.
 package final class PeerCounts: Sendable {
     /// Counters for one peer.

@@ -5,7 +5,7 @@ package import Primitives
 
 /// Events from the transport to the core's loop.
 package enum PeerEvent: Sendable {
-    /// Raft messages. After processing them, the core must report their size to `PeerTransport.taken`, because too many
+    /// Raft messages. After processing them, the core must report their size to `PeerTransport.processed`, because too many
     /// unprocessed bytes pause reading.
     case messages([RaftMessage], byteCount: Int)
     /// A message to this member was lost or could not be sent.

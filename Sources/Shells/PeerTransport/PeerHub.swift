@@ -1,3 +1,4 @@
+internal import Edge
 internal import EtcdMessages
 internal import HTTP
 internal import NIOCore
@@ -5,7 +6,6 @@ internal import Node
 internal import PeerProtocol
 internal import Platform
 internal import Primitives
-internal import Synchronization
 
 /// The state of the transport. Used only on its event loop.
 final class PeerHub {
@@ -14,7 +14,6 @@ final class PeerHub {
     let sink: @Sendable (PeerEvent) -> Void
     let counts: PeerCounts
     let client: HTTPClient
-    let unprocessed: UnprocessedBytes
     /// Reads and writes snapshot files.
     let diskWorker: Worker<@Sendable () -> Void>
     let decoder = MessageDecoder()
@@ -25,6 +24,8 @@ final class PeerHub {
     private var links: [MemberID: PeerLink] = [:]
     private var remotes: [MemberID: PeerLink] = [:]
     private var snapshotsInProgress: [ObjectIdentifier: SnapshotSending] = [:]
+    /// Size of the received messages that the core has not processed yet, in bytes.
+    private var unprocessedByteCount = 0
     private var pausedReaders: [(StreamReaderHandler, ChannelHandlerContext)] = []
     private(set) var isStopped = false
     private var hasReportedRemoval = false
@@ -37,17 +38,14 @@ final class PeerHub {
     private static let retainedOutputByteCount = 1 << 20
 
     init(
-        settings: PeerTransportSettings, loop: any EventLoop, counts: PeerCounts, unprocessed: UnprocessedBytes,
+        settings: PeerTransportSettings, poller: Poller, dialer: Dialer, counts: PeerCounts,
         sink: @escaping @Sendable (PeerEvent) -> Void
     ) {
         self.settings = settings
-        self.loop = loop
+        loop = poller
         self.counts = counts
-        self.unprocessed = unprocessed
         self.sink = sink
-        client = HTTPClient(
-            eventLoop: loop, connectTimeoutMilliseconds: settings.dialTimeoutMilliseconds, tls: settings.clientTLS,
-            maxIdleCount: settings.maxIdleConnectionCount)
+        client = HTTPClient(on: poller, dialer: dialer, maxIdleCount: settings.maxIdleConnectionCount)
         diskWorker = Worker(name: "peer-disk") { { job, _ in job() } }
     }
 
@@ -154,7 +152,7 @@ final class PeerHub {
             accepted = messages.filter { isValid($0) }
         }
         guard !accepted.isEmpty else { return }
-        unprocessed.add(byteCount)
+        unprocessedByteCount += byteCount
         sink(.messages(accepted, byteCount: byteCount))
     }
 
@@ -170,16 +168,16 @@ final class PeerHub {
     // MARK: Reading
 
     /// Whether reading is paused because the core has too many unprocessed messages.
-    var isReadingPaused: Bool { unprocessed.count > settings.maxUnprocessedByteCount }
+    var isReadingPaused: Bool { unprocessedByteCount > settings.maxUnprocessedByteCount }
 
     func pause(_ reader: StreamReaderHandler, _ context: ChannelHandlerContext) {
         pausedReaders.append((reader, context))
-        // The core may have processed the messages in the meantime.
-        if !isReadingPaused { resumeReading() }
     }
 
-    func resumeReading() {
-        guard !isReadingPaused else { return }
+    /// Notes that the core has processed messages, and continues to read if few enough are left.
+    func processed(byteCount: Int) {
+        unprocessedByteCount -= byteCount
+        guard !isReadingPaused, !pausedReaders.isEmpty else { return }
         let readers = pausedReaders
         pausedReaders = []
         for (reader, context) in readers { reader.resume(context) }
@@ -202,17 +200,4 @@ final class PeerHub {
         nextFileNumber += 1
         return "\(settings.snapshotDirectory)/tmp\(nextFileNumber).snap.db"
     }
-}
-
-/// Size of the received messages that the core has not processed yet, in bytes. The transport's thread increases it,
-/// the core's thread decreases it.
-final class UnprocessedBytes: Sendable {
-    private let bytes = Atomic<Int>(0)
-
-    var count: Int { bytes.load(ordering: .relaxed) }
-
-    func add(_ count: Int) { bytes.wrappingAdd(count, ordering: .relaxed) }
-
-    /// Subtracts processed bytes and returns the remainder.
-    func subtract(_ count: Int) -> Int { bytes.wrappingSubtract(count, ordering: .relaxed).newValue }
 }

@@ -1,3 +1,4 @@
+package import Edge
 package import Environment
 package import HTTP
 internal import Node
@@ -14,12 +15,11 @@ package struct PeerTransportSettings: Sendable {
     package var log: @Sendable (PeerLogLine) -> Void = { _ in }
 
     /// Encrypts the connections of secure listeners; nil if there are none.
-    package var serverTLS: TLSHandlers?
-    /// Encrypts connections to the `https` URLs of peers; nil to reject these.
-    package var clientTLS: TLSHandlers?
+    package var serverTLS: TLSContext?
+    package var acceptor = AcceptorSettings()
+    /// Settings of the connections to peers.
+    package var dialer = Dialer.Settings()
 
-    /// Connection timeout, in milliseconds. etcd uses one second plus the election timeout.
-    package var dialTimeoutMilliseconds: Int64 = 2000
     /// Minimum time between two connection attempts for the same stream, in milliseconds.
     package var dialPauseMilliseconds: Int64 = 100
     /// Maximum time without data on a stream, in milliseconds. Then the connection counts as lost.

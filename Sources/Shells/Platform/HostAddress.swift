@@ -1,4 +1,5 @@
 internal import Glibc
+internal import Primitives
 
 /// The addresses of hosts.
 package enum HostAddress {
@@ -6,6 +7,22 @@ package enum HostAddress {
     package static func isNumeric(_ host: String) -> Bool {
         var address = in6_addr()
         return unsafe inet_pton(AF_INET, host, &address) == 1 || inet_pton(AF_INET6, host, &address) == 1
+    }
+
+    /// Returns the 4 or 16 bytes of a numeric address without its zone; nil for a name. An IPv4-mapped address has 4.
+    static func bytes(_ address: String) -> Bytes? {
+        let text = String(address.prefix { $0 != "%" })
+        var bytes = Bytes(repeating: 0, count: 16)
+        if unsafe inet_pton(AF_INET, text, &bytes) == 1 { return Bytes(bytes.prefix(4)) }
+        guard unsafe inet_pton(AF_INET6, text, &bytes) == 1 else { return nil }
+        return bytes.starts(with: Bytes(repeating: 0, count: 10) + [0xFF, 0xFF]) ? Bytes(bytes.suffix(4)) : bytes
+    }
+
+    /// Returns true if a host is an address other than a loopback address and the unspecified one.
+    package static func isRoutable(_ host: String) -> Bool {
+        guard let address = bytes(host) else { return false }
+        if address.count == 4 { return address[0] != 127 && address.contains { $0 != 0 } }
+        return address.dropLast().contains { $0 != 0 } || address[15] > 1
     }
 
     /// The address of this machine: the source address for connections to the internet; nil if there is no route.

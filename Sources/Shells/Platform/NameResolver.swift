@@ -13,6 +13,9 @@ package enum NameResolver {
         }
     }
 
+    /// Number of the PTR record type.
+    private static let pointerRecordType: Int32 = 12
+
     /// Looks up the SRV records of a service, such as `_etcd-server._tcp.example.com`. Blocks until the response
     /// arrives or the timeout in resolv.conf expires.
     package static func services(_ name: String) throws(Failure) -> [ServiceRecord] {
@@ -53,7 +56,7 @@ package enum NameResolver {
         var hints = unsafe addrinfo()
         unsafe hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         var list: UnsafeMutablePointer<addrinfo>?
-        let error = unsafe getaddrinfo(host, nil, &hints, &list)
+        let error = unsafe getaddrinfo(listedName(of: host) ?? host, nil, &hints, &list)
         guard error == 0 else {
             let reason = unsafe gai_strerror(error).map { unsafe String(cString: $0) } ?? "no such host"
             throw Failure("lookup \(host): \(error == EAI_NONAME ? "no such host" : reason)")
@@ -73,15 +76,58 @@ package enum NameResolver {
         return addresses
     }
 
-    /// Returns the host name of a numeric address, or nil if it has none.
-    package static func name(of address: String) -> String? {
-        var text = [CChar](repeating: 0, count: Int(NI_MAXHOST))
-        return unsafe martlet_resolve_address(address, &text, Int32(text.count)) == 0 ? string(text) : nil
+    /// Returns a name without its final dot if /etc/hosts lists it so. Go finds such an entry, but the C library does not.
+    private static func listedName(of host: String) -> String? {
+        guard host.hasSuffix("."), case let name = host.dropLast().lowercased(), name.contains(".") else { return nil }
+        return hostsEntries().contains { $0.names.contains { $0.lowercased() == name } } ? name : nil
+    }
+
+    /// Returns all host names of a numeric address, without final dots. Blocks like `services`.
+    ///
+    /// As in Go 1.26 (`net/dnsclient_unix.go`, `goLookupPTR`), these are the names and aliases in /etc/hosts, or else
+    /// all PTR records. `getnameinfo` would return only the first name.
+    package static func names(of address: String) -> [String] {
+        guard let bytes = HostAddress.bytes(address) else { return [] }
+        let listed = hostsEntries().filter { $0.address == bytes }.flatMap(\.names).map {
+            $0.hasSuffix(".") ? String($0.dropLast()) : $0
+        }
+        return listed.isEmpty ? pointerRecords(of: bytes) : listed
     }
 
     /// Returns true if a numeric address is one of a host's addresses.
     package static func host(_ host: String, hasAddress address: String) -> Bool {
-        (try? addresses(of: host))?.contains(address) ?? false
+        // Unlike Go, the C library ends a name at a zero byte, and regards names such as `127.1` as addresses.
+        var number = in_addr()
+        guard !host.utf8.contains(0), HostAddress.isNumeric(host) || (unsafe inet_aton(host, &number)) == 0,
+            let bytes = HostAddress.bytes(address), let found = try? addresses(of: host)
+        else { return false }
+        return found.contains { HostAddress.bytes($0) == bytes }
+    }
+
+    /// Returns the lines of /etc/hosts.
+    private static func hostsEntries() -> [(address: Bytes, names: [String])] {
+        ((try? TextFile.readBytes("/etc/hosts")) ?? []).split(separator: UInt8(ascii: "\n")).compactMap { line in
+            let fields = line.prefix { $0 != UInt8(ascii: "#") }.split { " \t\r".utf8.contains($0) }.map {
+                Bytes($0).text
+            }
+            return fields.first.flatMap(HostAddress.bytes).map { ($0, Array(fields.dropFirst())) }
+        }
+    }
+
+    /// Looks up the PTR records of an address (RFC 1035, 3.5; RFC 3596, 2.5).
+    private static func pointerRecords(of address: Bytes) -> [String] {
+        let name =
+            address.count == 4
+            ? address.reversed().map { "\($0)." }.joined() + "in-addr.arpa."
+            : address.reversed().map { "\(String($0 & 15, radix: 16)).\(String($0 >> 4, radix: 16))." }.joined()
+                + "ip6.arpa."
+        var response = Bytes(repeating: 0, count: 65_535)
+        var error: Int32 = 0
+        let length = unsafe martlet_query_names(name, pointerRecordType, &response, Int32(response.count), &error)
+        guard length > 0 else { return [] }
+        var names = [CChar](repeating: 0, count: response.count)
+        let count = unsafe martlet_list_pointer_records(response, length, &names, Int32(names.count))
+        return names.prefix(Int(count)).split(separator: 0).map { string(Array($0)) }
     }
 
     private static func string(_ text: [CChar]) -> String {

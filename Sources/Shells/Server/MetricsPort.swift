@@ -1,26 +1,27 @@
-internal import GRPCCore
+internal import Edge
 internal import HTTP
 internal import MonitoringAPI
 
 /// Serves probes and metrics on `--listen-metrics-urls`.
 ///
 /// Unlike the client port, it accepts connections before the member has joined a quorum, as in etcd (etcd v3.6
-/// `server/embed/etcd.go`, `serveMetrics`). Kubelet would otherwise kill the member during an outage. It has its own threads and its
-/// own limit of connections, so that clients cannot delay the probes either.
+/// `server/embed/etcd.go`, `serveMetrics`). Kubelet would otherwise kill the member during an outage. It has its own thread and its
+/// own descriptors, so that clients cannot delay the probes either.
 struct MetricsPort {
     private let http: HTTPServer
     private let acceptor: Acceptor
 
     /// Opens the listeners. Returns nil if there are no URLs.
-    init?(_ configuration: ServerConfiguration, tls: TLSHandlers?, mailbox: LoopMailbox) throws {
+    init?(_ configuration: ServerConfiguration, tls: TLSContext?, mailbox: LoopMailbox) throws {
         if configuration.metricsListenURLs.isEmpty { return nil }
-        acceptor = try Acceptor(settings: configuration.acceptor, ports: [])
-        http = HTTPServer(tls: tls)
+        let budget = try DescriptorBudget(.probes)
+        acceptor = try Acceptor(name: "probes", settings: configuration.acceptor, budget: budget)
+        http = HTTPServer(settings: HTTPServerSettings.probes.limited(by: budget), on: acceptor.poller)
         // As in etcd, host names and origins are not checked.
-        let probes = http.sink(HTTPPort(MonitoringRoutes.probes) { mailbox.put(.monitoring($0)) })
+        let probes = http.sink(.monitoring(MonitoringRoutes.probes, mailbox: mailbox))
         do {
             _ = try acceptor.listen(
-                on: configuration.metricsListenURLs, AcceptedProtocols(servesGRPC: false, sink: probes))
+                on: configuration.metricsListenURLs, PortServices(http: probes), tls: tls)
         } catch {
             close()
             throw error
@@ -28,11 +29,21 @@ struct MetricsPort {
     }
 
     /// Starts accepting connections.
-    func start() throws(GRPCError) { try acceptor.start() }
+    func start() { acceptor.start() }
 
     /// Closes the listeners and all connections. Call this after the loop has ended.
     func close() {
-        acceptor.close()
         http.close()
+        acceptor.close()
+    }
+}
+
+extension HTTPServerSettings {
+    /// The limits of a server for probes and metrics, whose requests have no bodies.
+    static var probes: HTTPServerSettings {
+        var settings = HTTPServerSettings()
+        settings.maxBufferedByteCount = 64 << 20
+        settings.maxUnreadByteCount = 16 << 20
+        return settings
     }
 }

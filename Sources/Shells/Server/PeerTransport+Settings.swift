@@ -1,3 +1,4 @@
+internal import Edge
 internal import Environment
 internal import Logging
 internal import Node
@@ -10,7 +11,9 @@ extension PeerTransportSettings {
         self.init(disk: disk, snapshotDirectory: configuration.node.snapDirectory, clock: clock)
         // etcd's timeout: one second for the network plus the election timeout (etcd v3.6 `server/config/config.go`,
         // `peerDialTimeout`).
-        dialTimeoutMilliseconds = 1000 + Int64(clamping: configuration.node.electionTimeoutNanoseconds / 1_000_000)
+        dialer.connectNanoseconds = 1_000_000_000 + configuration.node.electionTimeoutNanoseconds
+        dialer.localHost = configuration.peerSourceHost
+        acceptor = configuration.acceptor
         let logger = configuration.logger
         log = { line in logger.log(line) }
     }

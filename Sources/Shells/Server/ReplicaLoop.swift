@@ -1,6 +1,7 @@
 internal import Apply
 internal import BoltStore
 internal import ClientAPI
+internal import Edge
 internal import Environment
 internal import EtcdMessages
 internal import GRPCCore
@@ -29,6 +30,9 @@ final class ReplicaLoop {
     var node: Node { replica.node }
     private let frontEnds: any FrontEnds
     private let gateway: GatewayTransport
+    private var gatewayEvents = GatewayQueue()
+    /// Time in nanoseconds for the gateway's events in one iteration.
+    private let gatewayTurnNanoseconds: UInt64
     private let acceptor: Acceptor
     private let http: HTTPServer
     private let clientListeners: [ClientListener]
@@ -55,6 +59,7 @@ final class ReplicaLoop {
     private var isStopping: Bool { isTerminating || isRemoved || failure != nil }
     private var compactionLog: CompactionLog
     private var clusterLog: ClusterLog
+    private var saturationLog: SaturationLog
     private var eventLog: EventLog
     private let certificates: EndpointCertificates
     /// Time of the next check whether certificates expire, in nanoseconds on the monotonic clock.
@@ -69,12 +74,12 @@ final class ReplicaLoop {
     private static let drainTimeout: UInt64 = 5_000_000_000
 
     init(
-        node: Node, peers: PeerTransport, writer: WALWriter, disk: any Disk, servers: [GRPCServer],
-        frontEnds: any FrontEnds, http: HTTPServer,
+        node: Node, peers: PeerTransport, writer: WALWriter, disk: any Disk, frontEnds: any FrontEnds, http: HTTPServer,
         acceptor: Acceptor, clientListeners: [ClientListener], mailbox: LoopMailbox, configuration: ServerConfiguration,
         certificates: EndpointCertificates, services serviceSettings: EtcdServicesSettings, clock: RealClock,
         whenReady: @escaping () -> Void
     ) {
+        let servers = frontEnds.servers
         self.peers = peers
         self.frontEnds = frontEnds
         self.acceptor = acceptor
@@ -87,10 +92,12 @@ final class ReplicaLoop {
         logger = configuration.logger
         compactionLog = CompactionLog(logger: logger)
         clusterLog = ClusterLog(logger: logger)
+        saturationLog = SaturationLog(logger: logger, frontEndCount: servers.count)
         eventLog = EventLog(logger: logger)
         gateway = GatewayTransport(
             gateway: configuration.gateway, base: frontEnds.transport, certificates: frontEnds.transport,
             counter: servers[0], post: { mailbox.put(.gateway($0)) })
+        gatewayTurnNanoseconds = configuration.grpc.turnNanoseconds
         let services = EtcdServices(
             node: node, transport: gateway, certificates: gateway, settings: serviceSettings)
         let metrics = ServerMetrics(
@@ -160,13 +167,16 @@ final class ReplicaLoop {
     /// Runs one iteration: executes pending work, then waits for calls and events.
     private func turn() {
         replica.step(in: self)
-        frontEnds.wait(replica, timeoutNanoseconds: replica.nanosecondsToNextWork(max: maxSleepNanoseconds))
+        let sleepNanoseconds = gatewayEvents.isEmpty ? replica.nanosecondsToNextWork(max: maxSleepNanoseconds) : 0
+        frontEnds.wait(replica, timeoutNanoseconds: sleepNanoseconds)
         for event in mailbox.takeAll() { deliver(event) }
+        if !gatewayEvents.isEmpty { deliverGatewayEvents() }
         let now = clock.monotonicNanoseconds()
         replica.tick(now: now)
         node.setUnixTime(nanoseconds: clock.unixNanoseconds())
         compactionLog.update(node)
         clusterLog.update(node)
+        saturationLog.update(now: now, idleNanoseconds: frontEnds.poller.idleNanoseconds)
         if now >= nextCertificateCheck { checkCertificates(now) }
     }
 
@@ -203,28 +213,32 @@ final class ReplicaLoop {
 
     /// Starts accepting clients' connections.
     private func serveClients() {
-        do throws(GRPCError) {
-            try acceptor.start()
-            logger.info("ready to serve client requests")
-            for listener in clientListeners {
-                let manner = listener.url.isSecure ? "securely" : "insecurely; this is strongly discouraged!"
-                logger.info("serving client traffic \(manner)", metadata: listener.logFields)
-            }
-            whenReady()
-        } catch {
-            failure = "\(error)"
+        acceptor.start()
+        logger.info("ready to serve client requests")
+        for listener in clientListeners {
+            let manner = listener.url.isSecure ? "securely" : "insecurely; this is strongly discouraged!"
+            logger.info("serving client traffic \(manner)", metadata: listener.logFields)
         }
+        whenReady()
     }
 
     private func deliver(_ event: LoopEvent) {
         switch event {
         case .completed(let result): node.complete(result)
         case .monitoring(let call): replica.monitoring.handle(call)
-        case .gateway(let event): gateway.deliver(event, to: replica.services)
+        case .gateway(let event): gatewayEvents.append(event)
         case .peer(let event): deliver(event)
         case .shutdown:
             isTerminating = true
             node.leadership.transferBeforeShutdown()
+        }
+    }
+
+    private func deliverGatewayEvents() {
+        let end = clock.monotonicNanoseconds() + gatewayTurnNanoseconds
+        while let event = gatewayEvents.next() {
+            gateway.deliver(event, to: replica.services)
+            if clock.monotonicNanoseconds() >= end { break }
         }
     }
 

@@ -1,5 +1,5 @@
 internal import Certificates
-internal import HTTP
+internal import Edge
 internal import Logging
 internal import PeerTransport
 internal import Platform
@@ -17,9 +17,9 @@ extension Server {
     /// Reads the certificates for other members. A member without certificates can still connect to `https` URLs.
     func openPeerCertificates(_ settings: inout PeerTransportSettings) throws -> CertificateStore {
         let store = try open(configuration.peerCertificates, for: "peer")
-        settings.clientTLS = try TLSHandlers(store, as: .client)
+        settings.dialer.tls = try TLSContext(store, as: .client)
         if configuration.peerListenURLs.contains(where: \.isSecure) {
-            settings.serverTLS = try TLSHandlers(store, as: .server)
+            settings.serverTLS = try TLSContext(store, as: .server(offersHTTP2: false))
         }
         return store
     }

@@ -1,6 +1,7 @@
 internal import BoltStore
 internal import ClientAPI
 internal import Console
+internal import Edge
 internal import Environment
 internal import GRPCCore
 internal import HTTP
@@ -40,34 +41,30 @@ extension Server {
         var node: Node?
         defer { node?.close() }
         let certificates = try openClientCertificates()
-        let tls = try certificates.map { try TLSHandlers($0, as: .server) }
-        var servers: [GRPCServer] = []
-        defer { for server in servers { server.close() } }
-        repeat {
-            servers.append(
-                try GRPCServer(
-                    methods: EtcdMethod.registrations, settings: configuration.frontEnd, certificates: certificates))
-        } while servers.count < configuration.frontEndCount
-        let frontEnds: any FrontEnds = servers.count == 1 ? SingleFrontEnd(servers[0]) : ParallelFrontEnds(servers)
-        let mailbox = LoopMailbox(wake: frontEnds.wake)
-        let http = HTTPServer(tls: tls)
-        defer { http.close() }
-        let acceptor = try Acceptor(settings: configuration.acceptor, ports: servers.map(\.connectionPort))
+        let tls = try certificates.map { try TLSContext($0, as: .server(offersHTTP2: true)) }
+        let httpThread = try PollerThread(name: "http")
+        let http = HTTPServer(settings: configuration.clientHTTP, on: httpThread.poller)
+        defer {
+            http.close()
+            httpThread.stop()
+        }
+        let frontEnds = try openFrontEnds()
+        defer { frontEnds.close() }
+        let mailbox = LoopMailbox(wake: frontEnds.poller.wake)
+        let acceptor = try Acceptor(
+            name: "acceptor", settings: configuration.acceptor, budget: DescriptorBudget(.clients))
         defer { acceptor.close() }
         let disk = RealDisk()
         var peerSettings = PeerTransportSettings(configuration, disk: disk, clock: clock)
         let peerCertificates = try openPeerCertificates(&peerSettings)
-        let peers = PeerTransport(settings: peerSettings) { mailbox.put(.peer($0)) }
+        let peers = try PeerTransport(settings: peerSettings, on: frontEnds.poller) { mailbox.put(.peer($0)) }
         defer { peers.stop() }
         // Listen before opening the data directory, so that a second server with the same flags fails with a port
         // conflict.
         let peerURLs = try configuration.peerListenURLs.map { url in
-            url.withPort(
-                try peers.listen(
-                    on: try url.listenAddress(), isSecure: url.isSecure,
-                    sharesPort: configuration.acceptor.sharesPorts))
+            url.withPort(try peers.listen(on: try url.listenAddress(), isSecure: url.isSecure))
         }
-        let clientListeners = try listen(acceptor, http, mailbox)
+        let clientListeners = try listen(acceptor, frontEnds.servers, http, tls, mailbox)
         let probes = try MetricsPort(configuration, tls: tls, mailbox: mailbox)
         defer { probes?.close() }
         state.withLock { state in
@@ -79,16 +76,28 @@ extension Server {
         peers.start(identity: opened.node.peerIdentity)
         let endpoints = [("client", certificates), ("peer", peerCertificates)]
         let loop = ReplicaLoop(
-            node: opened.node, peers: peers, writer: opened.writer, disk: disk, servers: servers, frontEnds: frontEnds,
-            http: http,
+            node: opened.node, peers: peers, writer: opened.writer, disk: disk, frontEnds: frontEnds, http: http,
             acceptor: acceptor, clientListeners: clientListeners, mailbox: mailbox, configuration: configuration,
             certificates: EndpointCertificates(
                 stores: endpoints.compactMap { endpoint, store in store.map { (endpoint, $0) } }),
             services: services, clock: clock, whenReady: whenReady)
         receiveShutdownRequests(mailbox)
         defer { state.withLock { $0.mailbox = nil } }
-        try probes?.start()
+        probes?.start()
         return loop.run()
+    }
+
+    private func openFrontEnds() throws -> any FrontEnds {
+        var servers: [GRPCServer] = []
+        do {
+            repeat {
+                servers.append(try GRPCServer(methods: EtcdMethod.registrations, settings: configuration.frontEnd))
+            } while servers.count < configuration.frontEndCount
+            return servers.count == 1 ? SingleFrontEnd(servers[0]) : try ParallelFrontEnds(servers)
+        } catch {
+            for server in servers { server.close() }
+            throw error
+        }
     }
 
     /// Forwards shutdown requests to the loop, including an earlier one.
@@ -135,29 +144,29 @@ extension Server {
     ///
     /// - Returns: The addresses for clients.
     private func listen(
-        _ acceptor: Acceptor, _ http: HTTPServer, _ mailbox: LoopMailbox
+        _ acceptor: Acceptor, _ servers: [GRPCServer], _ http: HTTPServer, _ tls: TLSContext?, _ mailbox: LoopMailbox
     ) throws -> [ClientListener] {
         let log = log
         var access = configuration.access
         access.reportRejection = { host in
             log.warning("rejecting HTTP request to prevent DNS rebinding attacks", metadata: ["host": "\(host)"])
         }
-        let monitoring = HTTPPort(MonitoringRoutes.all, access: access) { mailbox.put(.monitoring($0)) }
+        let monitoring = HTTPPort.monitoring(MonitoringRoutes.all, access: access, mailbox: mailbox)
         let api = GatewayPort(gateway: configuration.gateway) { mailbox.put(.gateway($0)) }
             .port(access: access, others: monitoring)
         let everything = http.sink(configuration.servesGateway ? api : monitoring)
         let hasOwnHTTP = !configuration.httpListenURLs.isEmpty
-        let client = AcceptedProtocols(servesGRPC: true, sink: hasOwnHTTP ? nil : everything)
-        let httpOnly = AcceptedProtocols(servesGRPC: false, sink: everything)
+        let shared = hasOwnHTTP ? nil : everything
+        let client = PortServices(grpc: servers.map { $0.connectionPort.sink(httpServer: shared) }, http: shared)
         let listeners =
-            try acceptor.listen(on: configuration.clientListenURLs, client).map {
+            try acceptor.listen(on: configuration.clientListenURLs, client, tls: tls).map {
                 ClientListener(url: $0, servesGRPC: true, servesHTTP: !hasOwnHTTP)
             }
-            + acceptor.listen(on: configuration.httpListenURLs, httpOnly).map {
+            + acceptor.listen(on: configuration.httpListenURLs, PortServices(http: everything), tls: tls).map {
                 ClientListener(url: $0, servesGRPC: false, servesHTTP: true)
             }
-        let console = AcceptedProtocols(servesGRPC: false, sink: http.sink(consolePort(access, api: api)))
-        for url in try acceptor.listen(on: configuration.consoleListenURLs, console) {
+        let console = PortServices(http: http.sink(consolePort(access, api: api)))
+        for url in try acceptor.listen(on: configuration.consoleListenURLs, console, tls: tls) {
             log.info("serving the web console", metadata: ["url": "\(url.text)/console/"])
         }
         return listeners

@@ -12,7 +12,7 @@ internal import Synchronization
 /// ```
 ///
 /// The members of a process are independent of each other, and need different data directories and ports. A server
-/// does not handle signals, except that SwiftNIO ignores SIGPIPE, and never exits the process: a member that can no longer
+/// does not handle signals, and never exits the process: a member that can no longer
 /// guarantee the safety of its data stops, and `waitUntilStopped` throws the reason.
 public final class Server: Sendable {
     struct State {

@@ -1,6 +1,7 @@
 package import Certificates
+package import Edge
 internal import EtcdClient
-package import GRPCCore
+internal import GRPCCore
 package import Primitives
 
 /// The servers that receive a load, and how clients connect to them.

@@ -1,9 +1,9 @@
 internal import ArgumentParser
 internal import Benchmark
 internal import Certificates
+internal import Edge
 internal import Environment
 internal import EtcdMessages
-internal import GRPCCore
 internal import Primitives
 
 /// Options of all workloads.

@@ -55,7 +55,7 @@ package protocol CallTransport: AnyObject {
 
     /// Calls `body` once, with the first value of a request header, or with nil if there is none or the call has ended.
     ///
-    /// Keys are lowercase. The value is in the transport's memory and valid only until `body` returns.
+    /// The key must be in `CallMetadata.keys`. The value is in the transport's memory and valid only until `body` returns.
     func withMetadata(_ call: CallID, _ key: StaticString, _ body: (RawSpan?) -> Void)
 
     // MARK: Time

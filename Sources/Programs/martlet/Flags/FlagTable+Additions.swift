@@ -10,8 +10,8 @@ extension FlagTable {
             "The etcd version that the member presents to clients and peers. By default, the version of the data or of the "
                 + "cluster to join, otherwise 3.6."),
         Flag(
-            "grpc-front-ends", .integer(.uint), "0",
-            "Number of threads that serve gRPC connections. 0 is half of the cores, at most 8."),
+            "grpc-front-ends", .integer(.uint), "1",
+            "Number of threads that serve gRPC connections. More than one need more CPU time per call."),
         Flag("backup-dir", .text, "", "Directory for continuous backups of this member."),
         Flag(
             "backup-command", .text, "",

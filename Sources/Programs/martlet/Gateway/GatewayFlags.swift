@@ -1,6 +1,6 @@
 internal import Certificates
+internal import Edge
 internal import Gateway
-internal import HTTP
 internal import HTTPMessages
 internal import Platform
 internal import Primitives
@@ -107,9 +107,11 @@ struct GatewayFlags {
         files.authorities = flags.text("trusted-ca-file")
         files.discoveryDomain = flags.text("discovery-srv")
         do {
-            let tls = try TLSHandlers(try CertificateStore(files) { _ in }, as: .client)
+            let tls = try TLSContext(try CertificateStore(files) { _ in }, as: .client)
             return { endpoint in
-                HTTPEndpoint(Bytes(text: "https://\(endpoint)")).flatMap { HandshakeCheck.failure(of: $0, tls) }
+                HTTPEndpoint(Bytes(text: "https://\(endpoint)")).flatMap {
+                    Dialer.failure(connectingTo: $0, .init(tls: tls))?.description
+                }
             }
         } catch {
             throw ConfigurationError("\(error)")

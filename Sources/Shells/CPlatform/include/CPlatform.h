@@ -6,4 +6,5 @@
 #include "CPlatformNames.h"
 #include "CPlatformPasswords.h"
 #include "CPlatformProcess.h"
+#include "CPlatformSockets.h"
 #include "CPlatformThread.h"

@@ -3,6 +3,3 @@
 
 // Sets the name of the calling thread for debuggers and ps, at most 15 bytes. Returns 0 or an error number.
 int martlet_name_thread(const char *name);
-
-// Returns the number of cores on which the calling thread may run.
-int martlet_core_count(void);

@@ -1,4 +1,5 @@
 internal import Certificates
+internal import Edge
 internal import EtcdClient
 internal import EtcdMessages
 internal import GRPCCore
@@ -48,7 +49,7 @@ final class EtcdRegistryStore: RegistryStore {
         }
         for scheme in ["http://", "https://"] where text.hasPrefix(scheme) { text.removeFirst(scheme.count) }
         if text.hasSuffix("/") { text.removeLast() }
-        do throws(GRPCError) {
+        do throws(NetworkError) {
             return try ListenAddress(parsing: text)
         } catch {
             throw BootstrapError("--discovery-endpoints: \(error)")

@@ -31,10 +31,11 @@ package struct FeatureGates: Equatable, Sendable, CustomStringConvertible {
         /// The reason why the gate changes nothing in Martlet; nil if it works as in etcd.
         package var reasonForNoEffect: String? {
             switch self {
-            case .compactHashCheck, .initialCorruptCheck, .leaseCheckpoint, .leaseCheckpointPersist: nil
+            case .compactHashCheck, .initialCorruptCheck, .leaseCheckpoint, .leaseCheckpointPersist,
+                .setMemberLocalAddress:
+                nil
             case .fastLeaseKeepAlive: "Martlet has only one way to renew leases"
             case .priorityRequest: "Martlet has its own limits for pending requests"
-            case .setMemberLocalAddress: "the routing table determines the source address of connections to peers"
             case .stopGRPCServiceOnDefragmentation: "defragmentation does not block requests"
             case .txnModeWriteWithSharedBuffer: "transactions never copy a buffer"
             }

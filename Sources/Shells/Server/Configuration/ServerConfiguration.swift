@@ -1,10 +1,15 @@
 package import Certificates
 package import ClientAPI
+package import Edge
 package import GRPCCore
 package import HTTP
+internal import HTTP2Filter
+internal import HTTPMessages
 internal import JSONGateway
 public import Logging
 package import Node
+internal import Platform
+internal import Primitives
 
 /// Configuration of a member. Meanings and defaults are etcd's (etcd v3.6 `server/embed/config.go`).
 ///
@@ -96,8 +101,32 @@ public struct ServerConfiguration: Sendable {
     var frontEnd: GRPCServerSettings {
         var settings = grpc
         settings.maxUnreadByteCount /= max(1, frontEndCount)
+        settings.maxRequestByteCount /= max(1, frontEndCount)
+        settings.reportEviction = { [logger] address, byteCount in
+            logger.warning(
+                "closed a client connection because requests use too much memory",
+                metadata: ["remote-addr": "\(address)", "bytes": .stringConvertible(byteCount)])
+        }
         return settings
     }
 
-    var gateway: JSONGateway { JSONGateway(maxMessageByteCount: grpc.maxReceiveMessageByteCount) }
+    /// Settings of the HTTP server for clients. Its requests and its unread responses may each use half as much memory as those of gRPC.
+    var clientHTTP: HTTPServerSettings {
+        var settings = HTTPServerSettings()
+        let leastByteCount = max(HTTPServerSettings.probes.maxBufferedByteCount, 2 * gateway.maxBodyByteCount)
+        settings.maxBufferedByteCount = min(
+            settings.maxBufferedByteCount, max(grpc.maxRequestByteCount / 2, leastByteCount))
+        settings.maxUnreadByteCount = grpc.maxUnreadByteCount / 2
+        return settings
+    }
+
+    /// The source address of connections to peers; nil lets the routing table decide (etcd v3.6 `server/embed/config.go`,
+    /// `InferLocalAddr`).
+    var peerSourceHost: String? {
+        guard features.isEnabled(.setMemberLocalAddress) else { return nil }
+        return advertisedPeerURLs?.compactMap { HTTPEndpoint(Bytes(text: $0.text))?.host }.first(
+            where: HostAddress.isRoutable)
+    }
+
+    var gateway: JSONGateway { JSONGateway(maxMessageByteCount: grpc.http2.maxMessageByteCount) }
 }

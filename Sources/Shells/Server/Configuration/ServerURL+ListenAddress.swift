@@ -1,4 +1,4 @@
-package import GRPCCore
+package import Edge
 internal import Platform
 
 extension ServerURL {

@@ -1,4 +1,5 @@
 internal import ClientAPI
+internal import Edge
 internal import GRPCCore
 internal import Platform
 internal import Synchronization
@@ -60,7 +61,7 @@ final class FrontEndThread: @unchecked Sendable {
         }
     }
 
-    func wake() { server.waker.wake() }
+    func wake() { server.poller.wake() }
 
     func beginDrain() {
         phase.store(.draining, ordering: .releasing)

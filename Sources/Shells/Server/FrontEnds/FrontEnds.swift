@@ -1,4 +1,5 @@
 internal import ClientAPI
+internal import Edge
 internal import GRPCCore
 internal import Replica
 
@@ -6,8 +7,9 @@ internal import Replica
 protocol FrontEnds: AnyObject {
     /// The calls of all servers.
     var transport: any FrontEnd.Transport { get }
-    /// Ends the current or next `wait`, from any thread.
-    var wake: @Sendable () -> Void { get }
+    var servers: [GRPCServer] { get }
+    /// The poller of `wait`, which also serves the connections to other members.
+    var poller: Poller { get }
     /// CPU time in nanoseconds during which the core was locked; nil if there is no lock.
     var lockedNanoseconds: UInt64? { get }
 
@@ -22,6 +24,14 @@ protocol FrontEnds: AnyObject {
     var isDrained: Bool { get }
     /// Cancels the remaining calls, and closes the servers.
     func stop(_ replica: Replica)
+}
+
+extension FrontEnds {
+    /// Closes the servers and the pollers. No other thread may use them.
+    func close() {
+        for server in servers { server.close() }
+        for poller in [poller] + servers.map(\.poller) { poller.close() }
+    }
 }
 
 extension GRPCServer: ClientCertificates {}

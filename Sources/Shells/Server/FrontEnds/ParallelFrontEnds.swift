@@ -1,18 +1,20 @@
 internal import ClientAPI
+internal import Edge
 internal import GRPCCore
 internal import Node
 internal import Platform
 internal import Replica
 
-/// Several gRPC servers, each on its own thread, which enter the core under one lock.
+/// Several gRPC servers, each with its own thread and poller, which enter the core under one lock.
 ///
-/// Reading, decrypting, parsing and writing happen outside the lock. The loop's thread has no connections: it handles timers, other
+/// Reading, decrypting, parsing and writing happen outside the lock. The loop's thread has no clients: it handles timers, other
 /// members and the results of jobs, and holds the lock unless it waits.
 ///
 /// `@unchecked Sendable`: the variables, `shared` and the member are used only under the lock.
 final class ParallelFrontEnds: FrontEnds, @unchecked Sendable {
+    let servers: [GRPCServer]
+    let poller: Poller
     private let lock = FairLock()
-    private let wakeup = Wakeup()
     private let clock = RealClock()
     private let threads: [FrontEndThread]
     private let shared: SharedTransport
@@ -23,13 +25,14 @@ final class ParallelFrontEnds: FrontEnds, @unchecked Sendable {
     private var entryTime: UInt64 = 0
     private var totalTime: UInt64 = 0
 
-    init(_ servers: [GRPCServer]) {
+    init(_ servers: [GRPCServer]) throws(NetworkError) {
+        self.servers = servers
+        poller = try Poller()
         threads = servers.enumerated().map { FrontEndThread(number: $0, server: $1) }
         shared = SharedTransport(frontEndCount: servers.count, clock: clock.monotonicNanoseconds)
     }
 
     var transport: any FrontEnd.Transport { shared }
-    var wake: @Sendable () -> Void { wakeup.signal }
     var lockedNanoseconds: UInt64? { totalTime }
 
     func start(_ replica: Replica, in environment: any ReplicaEnvironment) {
@@ -42,7 +45,7 @@ final class ParallelFrontEnds: FrontEnds, @unchecked Sendable {
         let deadline = shared.deliverHeldMessages(to: replica.services) ? 0 : replica.node.now + timeoutNanoseconds
         wakeTime = deadline
         leaveCore()
-        wakeup.wait(until: deadline)
+        poller.poll(timeoutNanoseconds: deadline - min(deadline, clock.monotonicNanoseconds()))
         enterCore(replica)
     }
 
@@ -57,7 +60,7 @@ final class ParallelFrontEnds: FrontEnds, @unchecked Sendable {
         let hasEarlierWork = replica.nanosecondsToNextWork(max: remaining) < remaining
         if hasEarlierWork { wakeTime = 0 }
         leaveCore(from: frontEnd.number)
-        if hasEarlierWork { wakeup.signal() }
+        if hasEarlierWork { poller.wake() }
     }
 
     private func enterCore(_ replica: Replica) {

@@ -1,4 +1,5 @@
 internal import ClientAPI
+internal import Edge
 internal import GRPCCore
 internal import Replica
 
@@ -11,7 +12,8 @@ final class SingleFrontEnd: FrontEnds {
     }
 
     var transport: any FrontEnd.Transport { server }
-    var wake: @Sendable () -> Void { server.waker.wake }
+    var servers: [GRPCServer] { [server] }
+    var poller: Poller { server.poller }
     var lockedNanoseconds: UInt64? { nil }
 
     func start(_ replica: Replica, in environment: any ReplicaEnvironment) {}

@@ -1,6 +1,7 @@
 internal import ClientAPI
 internal import GRPCCore
 internal import HTTP
+internal import HTTP2Filter
 internal import Logging
 internal import Node
 internal import Primitives
@@ -28,7 +29,7 @@ extension ServerConfiguration {
             "initial-cluster-token": "\(node.clusterToken)",
             "quota-backend-bytes": .stringConvertible(services.quotaByteCount),
             "max-request-bytes": .stringConvertible(node.maxRequestByteCount),
-            "max-concurrent-streams": .stringConvertible(grpc.maxConcurrentStreams),
+            "max-concurrent-streams": .stringConvertible(grpc.http2.maxConcurrentStreams),
             "pre-vote": .stringConvertible(true),
             "downgrade-check-interval": Self.duration(node.downgradeCheckNanoseconds),
             "max-learners": .stringConvertible(node.maxLearnerCount), "feature-gates": "\(features)",

@@ -1,0 +1,8 @@
+#pragma once
+#include <openssl/ssl.h>
+
+// Swift cannot import these macros.
+static const uint64_t martlet_tls_options = SSL_OP_NO_TICKET | SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION
+    | SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA | SSL_OP_ENABLE_MIDDLEBOX_COMPAT
+    | SSL_OP_LEGACY_SERVER_CONNECT;
+static const int martlet_bio_retry_read = BIO_FLAGS_READ | BIO_FLAGS_SHOULD_RETRY;

@@ -1,0 +1,100 @@
+internal import CGRPC
+internal import DequeModule
+internal import Edge
+internal import Primitives
+
+/// The connections of a server take turns. A turn is one batch of input and one chunk of output, including the requests that the
+/// batch contains. The real time of these turns, not an estimate, limits a poll.
+extension GRPCServer {
+    /// Maximum number of new connections per poll. Clients that reconnect again and again wait behind each other in the port's
+    /// queue, and not in front of established connections.
+    private static let maxConnectionsPerPoll = 4
+
+    func admitConnections() {
+        for _ in 0..<Self.maxConnectionsPerPoll {
+            guard let arrival = connectionPort.next() else { return }
+            add(arrival.connection, httpServer: arrival.httpServer)
+        }
+    }
+
+    @discardableResult
+    func add(_ socket: Connection, httpServer: (any ConnectionSink)?) -> ClientConnection {
+        lastConnectionNumber += 1
+        let connection = ClientConnection(socket, number: lastConnectionNumber, httpServer: httpServer, of: self)
+        connections[connection.number] = connection
+        schedule(connection)
+        return connection
+    }
+
+    func schedule(_ connection: ClientConnection) {
+        if !exchange(&connection.isQueued, with: true) { turns.append(connection) }
+    }
+
+    /// Gives each waiting connection one turn, until the poll's time is over. Returns the number of completions.
+    func serveConnections<Handler: CallHandler>(_ handler: Handler) -> Int {
+        var completions = deliverRequests(handler)
+        // No input is read while requests wait in the core, where those of other clients would queue behind them.
+        for _ in 0..<turns.count where !events.hasRequests {
+            let connection = turns.removeFirst()
+            connection.isQueued = false
+            connection.takeTurn()
+            completions += deliverRequests(handler)
+            sendResponses()
+            if requestByteCount > settings.maxRequestByteCount { limitMemory() }
+            if isTurnOver { break }
+        }
+        return completions
+    }
+
+    /// Starts the gathered batches, and sends the core's output.
+    func sendResponses() {
+        startGatheredBatches()
+        while let number = events.nextEndpoint() { connections[number]?.deliver() }
+    }
+
+    func openEndpoint(number: UInt64) -> CoreEndpoint {
+        let endpoint = CoreEndpoint(number: number, events: events)
+        unsafe channelArguments.withArguments { arguments in
+            entry.run(announcesCalls: false) { unsafe endpoint.attach(to: server, arguments) }
+        }
+        return endpoint
+    }
+
+    /// Accounts for a change of a connection.
+    func updated(_ connection: ClientConnection) {
+        count(connection)
+        if connection.isFinished {
+            connections[connection.number] = nil
+        } else if connection.hasWork {
+            schedule(connection)
+        }
+    }
+
+    // MARK: Memory
+
+    private func count(_ connection: ClientConnection) {
+        let byteCount = connection.usedByteCount
+        requestByteCount += byteCount - exchange(&connection.countedByteCount, with: byteCount)
+    }
+
+    /// Closes connections until their requests fit into the budget again: the largest ones of the network that uses the most.
+    ///
+    /// It frees a sixteenth more than necessary, so that the search is rare.
+    private func limitMemory() {
+        var networks: [UInt64: (byteCount: Int, connections: [ClientConnection])] = [:]
+        for connection in connections.values {
+            // The core may have released input since the last count.
+            count(connection)
+            networks[connection.socket.origin.network, default: (0, [])].byteCount += connection.countedByteCount
+            networks[connection.socket.origin.network]?.connections.append(connection)
+        }
+        let target = settings.maxRequestByteCount - settings.maxRequestByteCount / 16
+        for network in networks.values.sorted(by: { $0.byteCount > $1.byteCount }) {
+            for connection in network.connections.sorted(by: { $0.countedByteCount > $1.countedByteCount }) {
+                guard requestByteCount > target else { return }
+                settings.reportEviction(connection.socket.origin.address, connection.countedByteCount)
+                connection.evict()
+            }
+        }
+    }
+}

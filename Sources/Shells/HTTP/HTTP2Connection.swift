@@ -1,0 +1,137 @@
+internal import Edge
+internal import HTTP2Filter
+internal import NIOCore
+internal import NIOHTTP1
+internal import Primitives
+
+/// Serves a connection with HTTP/2. Each stream is a channel with its own `HTTPConnection`. Used only on its event loop.
+final class HTTP2Connection: ChannelDuplexHandler {
+    typealias InboundIn = ByteBuffer
+    typealias OutboundIn = ByteBuffer
+    typealias OutboundOut = ByteBuffer
+
+    /// Maximum number of concurrent streams of a client, which is the default of Go. A change of the settings visits all of them.
+    private static let maxStreamCount: UInt32 = 250
+
+    private let id: HTTPConnectionTable.ID
+    private let table: HTTPConnectionTable
+    private let settings: HTTPServerSettings
+    private let isFiltered: Bool
+    private let makeHandler: () -> HTTPConnection
+    private var context: ChannelHandlerContext?
+    private var streams: [Int32: HTTP2Stream] = [:]
+    private var isReadPending = false
+    private var isProcessing = false
+    private var isDraining = false
+    private var isClosing = false
+
+    private(set) lazy var session = unsafe HTTP2Session(
+        maxHeaderByteCount: settings.maxHeaderByteCount, maxStreamCount: isFiltered ? nil : Self.maxStreamCount
+    ) { [unowned self] stream, target in
+        unsafe streams[stream]?.readBody(into: target) ?? (0, false)
+    }
+
+    /// - Parameters:
+    ///   - isFiltered: Whether the client is `HTTP2Filter`.
+    ///   - makeHandler: Returns the handler of a new stream.
+    init(
+        id: HTTPConnectionTable.ID, table: HTTPConnectionTable, settings: HTTPServerSettings, isFiltered: Bool,
+        makeHandler: @escaping () -> HTTPConnection
+    ) {
+        self.id = id
+        self.table = table
+        self.settings = settings
+        self.isFiltered = isFiltered
+        self.makeHandler = makeHandler
+    }
+
+    // MARK: Lifecycle
+
+    func channelActive(context: ChannelHandlerContext) {
+        self.context = context
+        table.opened(id, context.channel)
+        process()
+    }
+
+    func channelInactive(context: ChannelHandlerContext) {
+        self.context = nil
+        for stream in exchange(&streams, with: [:]).values { stream.ended() }
+    }
+
+    func handlerRemoved(context: ChannelHandlerContext) { table.release(id) }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if event as? ChannelEvent == .inputClosed { return context.close(promise: nil) }
+        guard event is HTTPConnection.Drain, !exchange(&isDraining, with: true) else { return }
+        // The filter announces the shutdown itself, and can still forward requests.
+        if !isFiltered { session.beginShutdown() }
+        process()
+    }
+
+    // MARK: Input
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard !isClosing else { return }
+        guard session.receive(unwrapInboundIn(data)) else { return context.close(promise: nil) }
+        process()
+    }
+
+    /// Reads no input while the client does not read, because frames such as PING cause output.
+    func read(context: ChannelHandlerContext) {
+        isReadPending = !context.channel.isWritable
+        if !isReadPending { context.read() }
+    }
+
+    func channelWritabilityChanged(context: ChannelHandlerContext) {
+        process()
+        if isReadPending { read(context: context) }
+    }
+
+    // MARK: Events and output
+
+    /// Delivers the session's events and sends its output, until neither is left. The handlers of streams can cause more of both.
+    func process() {
+        guard !exchange(&isProcessing, with: true) else { return }
+        defer { isProcessing = false }
+        while let context, !isClosing {
+            let events = exchange(&session.events, with: [])
+            for (stream, event) in events where self.context != nil { deliver(event, of: stream, context) }
+            var hasOutput = false
+            while context.channel.isWritable, let frames = session.nextOutput() {
+                context.write(wrapOutboundOut(frames), promise: nil)
+                hasOutput = true
+            }
+            if hasOutput { context.flush() }
+            if events.isEmpty, !hasOutput, session.events.isEmpty { break }
+        }
+        guard let context, session.hasEnded || isDraining && streams.isEmpty, !exchange(&isClosing, with: true) else {
+            return
+        }
+        context.writeAndFlush(wrapOutboundOut(ByteBuffer())).assumeIsolated().whenComplete { _ in
+            context.close(promise: nil)
+        }
+    }
+
+    private func deliver(_ event: HTTP2Session.Event, of number: Int32, _ context: ChannelHandlerContext) {
+        switch event {
+        case .request(let fields):
+            let stream = HTTP2Stream(number, of: self, context, maxUnsentByteCount: settings.maxUnsentByteCount)
+            streams[number] = stream
+            table.setWaiting(id, false)
+            try? stream.activate { try $0.addHandler(makeHandler()) }
+            stream.receive(fields)
+        case .data(let bytes): streams[number]?.receive(.body(bytes))
+        case .end: streams[number]?.receive(.end(nil))
+        case .closed: endStream(number)
+        }
+    }
+
+    /// Ends a stream. It does not wait until the client has read the reset, which may never happen.
+    func endStream(_ number: Int32) {
+        guard let stream = streams.removeValue(forKey: number) else { return }
+        stream.ended()
+        if streams.isEmpty { table.setWaiting(id, true) }
+    }
+}

@@ -1,0 +1,184 @@
+internal import CNghttp2
+internal import HTTP2Filter
+internal import NIOCore
+internal import Primitives
+
+/// The server's side of an HTTP/2 connection, implemented by libnghttp2. It has no input or output of its own.
+///
+/// The library's callbacks only record events, so that no handler runs within a call of the library.
+@safe
+final class HTTP2Session {
+    /// A field of a request, which need not be valid.
+    typealias Field = (name: Bytes, value: Bytes)
+
+    enum Event {
+        /// The fields are nil if they exceed the limit.
+        case request([Field]?)
+        case data(ByteBuffer)
+        /// The client has ended its request.
+        case end
+        case closed
+    }
+
+    /// Copies a part of a stream's response body, and returns its length and whether the body ends with it.
+    typealias BodySource = (_ stream: Int32, _ target: UnsafeMutableRawBufferPointer) -> (count: Int, isEnd: Bool)
+
+    /// Events that the owner has not removed.
+    var events: [(stream: Int32, event: Event)] = []
+    private var session: OpaquePointer?
+    private let maxHeaderByteCount: Int
+    private let readBody: BodySource
+    /// The fields of the current header block, and their size in bytes.
+    private var fields: [Field] = []
+    private var headerByteCount = 0
+
+    /// - Parameter maxStreamCount: Nil if the client is `HTTP2Filter`, which has its own limits.
+    init(maxHeaderByteCount: Int, maxStreamCount: UInt32?, readBody: @escaping BodySource) {
+        self.maxHeaderByteCount = maxHeaderByteCount
+        unsafe self.readBody = readBody
+        var options: OpaquePointer?
+        var callbacks: OpaquePointer?
+        guard unsafe nghttp2_option_new(&options) == 0, unsafe nghttp2_session_callbacks_new(&callbacks) == 0 else {
+            unreachable("libnghttp2 has no memory")
+        }
+        defer {
+            unsafe nghttp2_option_del(options)
+            unsafe nghttp2_session_callbacks_del(callbacks)
+        }
+        unsafe nghttp2_option_set_no_closed_streams(options, 1)
+        // The library requires `:authority`, which is optional and missing in HAProxy's health checks. `HTTP2Stream` checks requests.
+        unsafe nghttp2_option_set_no_http_messaging(options, 1)
+        unsafe nghttp2_option_set_max_send_header_block_length(options, 4 * maxHeaderByteCount)
+        if maxStreamCount == nil {
+            unsafe nghttp2_option_set_stream_reset_rate_limit(options, UInt64(Int32.max), UInt64(Int32.max))
+        }
+        unsafe Self.setCallbacks(callbacks)
+        guard
+            unsafe nghttp2_session_server_new2(&session, callbacks, Unmanaged.passUnretained(self).toOpaque(), options)
+                == 0
+        else { unreachable("libnghttp2 has no memory") }
+        let window = FilterSettings.backendWindowByteCount
+        let settings = [
+            (NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, UInt32(window)),
+            (NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, UInt32(maxHeaderByteCount)),
+            (NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, maxStreamCount ?? UInt32(Int32.max)),
+        ].map { nghttp2_settings_entry(settings_id: Int32($0.0.rawValue), value: $0.1) }
+        unsafe nghttp2_submit_settings(session, 0, settings, settings.count)
+        unsafe nghttp2_session_set_local_window_size(session, 0, 0, Int32(window))
+    }
+
+    deinit {
+        unsafe nghttp2_session_del(session)
+    }
+
+    /// Whether the connection must be closed after the output.
+    var hasEnded: Bool { unsafe nghttp2_session_want_read(session) == 0 && nghttp2_session_want_write(session) == 0 }
+
+    // MARK: Input
+
+    /// Processes input. Returns false if the connection must be closed at once.
+    func receive(_ bytes: ByteBuffer) -> Bool {
+        unsafe bytes.withUnsafeReadableBytes {
+            unsafe nghttp2_session_mem_recv(session, $0.baseAddress?.assumingMemoryBound(to: UInt8.self), $0.count) >= 0
+        }
+    }
+
+    private static func from(_ context: UnsafeMutableRawPointer?) -> HTTP2Session {
+        guard let context = unsafe context else { unreachable("a session has an owner") }
+        return unsafe Unmanaged<HTTP2Session>.fromOpaque(context).takeUnretainedValue()
+    }
+
+    private static func setCallbacks(_ callbacks: OpaquePointer?) {
+        unsafe nghttp2_session_callbacks_set_on_begin_headers_callback(callbacks) { _, _, context in
+            let owner = unsafe HTTP2Session.from(context)
+            (owner.fields, owner.headerByteCount) = ([], 0)
+            return 0
+        }
+        unsafe nghttp2_session_callbacks_set_on_header_callback(callbacks) {
+            _, _, name, nameCount, value, valueCount, _, context in
+            unsafe HTTP2Session.from(context).received(
+                UnsafeBufferPointer(start: name, count: nameCount), UnsafeBufferPointer(start: value, count: valueCount)
+            )
+            return 0
+        }
+        unsafe nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks) {
+            _, _, stream, start, count, context in
+            let bytes = unsafe ByteBuffer(bytes: UnsafeRawBufferPointer(start: start, count: count))
+            unsafe HTTP2Session.from(context).events.append((stream, .data(bytes)))
+            return 0
+        }
+        unsafe nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks) { _, frame, context in
+            if let frame = unsafe frame { unsafe HTTP2Session.from(context).received(frame) }
+            return 0
+        }
+        unsafe nghttp2_session_callbacks_set_on_stream_close_callback(callbacks) { _, stream, _, context in
+            unsafe HTTP2Session.from(context).events.append((stream, .closed))
+            return 0
+        }
+    }
+
+    private func received(_ name: UnsafeBufferPointer<UInt8>, _ value: UnsafeBufferPointer<UInt8>) {
+        // Each field counts with 32 bytes more (RFC 9113, section 6.5.2).
+        headerByteCount += name.count + value.count + 32
+        if headerByteCount <= maxHeaderByteCount { unsafe fields.append((Bytes(name), Bytes(value))) }
+    }
+
+    private func received(_ frame: UnsafePointer<nghttp2_frame>) {
+        let header = unsafe frame.pointee.hd
+        let kind = FrameHeader.Kind(rawValue: header.type)
+        guard kind == .headers || kind == .data else { return }
+        if kind == .headers, unsafe frame.pointee.headers.cat == NGHTTP2_HCAT_REQUEST {
+            events.append((header.stream_id, .request(headerByteCount <= maxHeaderByteCount ? fields : nil)))
+        }
+        fields = []
+        if FrameHeader.Flags(rawValue: header.flags).contains(.endStream) { events.append((header.stream_id, .end)) }
+    }
+
+    // MARK: Output
+
+    /// Returns the next frames; nil if there are none.
+    func nextOutput() -> ByteBuffer? {
+        var start: UnsafePointer<UInt8>?
+        let count = unsafe nghttp2_session_mem_send(session, &start)
+        return count > 0 ? unsafe ByteBuffer(bytes: UnsafeRawBufferPointer(start: start, count: count)) : nil
+    }
+
+    /// Sends the head of a response. The body of a final one comes from `readBody`.
+    func respond(on stream: Int32, status: UInt, fields: [(name: String, value: String)]) {
+        let all = [(name: ":status", value: String(status))] + fields
+        var texts = all.flatMap { Bytes(text: $0.name) + Bytes(text: $0.value) }
+        unsafe texts.withUnsafeMutableBufferPointer { texts in
+            var next = texts.baseAddress
+            let pairs = unsafe all.map { field in
+                let (nameCount, valueCount) = (field.name.utf8.count, field.value.utf8.count)
+                defer { unsafe next = next?.advanced(by: nameCount + valueCount) }
+                return unsafe nghttp2_nv(
+                    name: next, value: next?.advanced(by: nameCount), namelen: nameCount, valuelen: valueCount, flags: 0
+                )
+            }
+            guard status >= 200 else {
+                return _ = unsafe nghttp2_submit_headers(session, 0, stream, nil, pairs, pairs.count, nil)
+            }
+            var body = unsafe nghttp2_data_provider(source: nghttp2_data_source()) {
+                _, stream, start, capacity, flags, _, context in
+                let part = unsafe HTTP2Session.from(context).readBody(
+                    stream, UnsafeMutableRawBufferPointer(start: start, count: capacity))
+                if part.isEnd { unsafe flags?.pointee |= NGHTTP2_DATA_FLAG_EOF.rawValue }
+                return part.count > 0 || part.isEnd ? part.count : Int(NGHTTP2_ERR_DEFERRED.rawValue)
+            }
+            unsafe nghttp2_submit_response(session, stream, pairs, pairs.count, &body)
+        }
+    }
+
+    /// Reports that `readBody` has more for a stream.
+    func resume(_ stream: Int32) { unsafe nghttp2_session_resume_data(session, stream) }
+
+    func reset(_ stream: Int32, _ code: HTTP2.ErrorCode) {
+        unsafe nghttp2_submit_rst_stream(session, 0, stream, code.rawValue)
+    }
+
+    /// Sends GOAWAY. The session ends after its last stream.
+    func beginShutdown() {
+        unsafe nghttp2_submit_goaway(session, 0, nghttp2_session_get_last_proc_stream_id(session), 0, nil, 0)
+    }
+}

@@ -1,0 +1,16 @@
+extension NameResolver {
+    /// The names come from the configuration and from the members of the cluster.
+    private static let lookups = SharedLookups<String, Result<[String], Failure>>(
+        maxKeyCount: 256, maxWaiterCount: .max)
+
+    /// Looks up the addresses of a host on its own thread, so that a name without a response delays no other name.
+    ///
+    /// - Parameter completion: Called on any thread.
+    package static func lookUp(_ host: String, completion: @escaping @Sendable (Result<[String], Failure>) -> Void) {
+        lookups.run(host) {
+            Result { () throws(Failure) in try addresses(of: host) }
+        } completion: { result in
+            completion(result ?? .failure(Failure("lookup \(host): no thread is available")))
+        }
+    }
+}

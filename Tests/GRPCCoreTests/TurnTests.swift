@@ -1,0 +1,235 @@
+import Glibc
+import HTTP2Filter
+import Primitives
+import Testing
+
+@testable import GRPCCore
+
+/// Connections whose input the core receives in turns.
+@Suite struct TurnTests {
+    /// Every stream ends the turn of its connection.
+    private var oneStreamPerTurn: GRPCServerSettings {
+        var settings = GRPCServerSettings()
+        settings.http2.batchStreamCount = 1
+        settings.http2.outputChunkByteCount = 1000
+        settings.turnNanoseconds = 0
+        return settings
+    }
+
+    @Test func callsAndStreamsWorkWithOneStreamPerTurn() throws {
+        try withServer(settings: oneStreamPerTurn) { server, client in
+            for number in UInt8(0)..<50 {
+                #expect(client.call(TestMethod.echo.path, message: [number]) == .success([number]))
+            }
+            let long = Bytes(repeating: 5, count: 1_500_000)
+            #expect(client.call(TestMethod.echo.path, message: long) == .success(long))
+            let calls = (0..<200).map { _ in client.openStream(TestMethod.stream.path) }
+            for call in calls { client.send(call, message: [1]) }
+            for call in calls { #expect(nextMessage(client, call) == [1]) }
+            for call in calls { client.cancel(call) }
+            #expect(server.wait { $0.ended.count == calls.count })
+        }
+    }
+
+    @Test func deadlinesThatPassTogetherEndInTurns() throws {
+        try withServer(settings: oneStreamPerTurn) { server, _ in
+            let connection = RawConnection(port: server.port)
+            connection.write(Frames.preface + Frames.settings)
+            for stream: UInt32 in [1, 3, 5] {
+                connection.write(
+                    Frames.headers(path: TestMethod.stream.path, stream: stream, fields: [("grpc-timeout", "1H")]))
+            }
+            #expect(server.wait { $0.opened.count == 3 })
+            let counts = Mutexed([Int]())
+            server.perform { server, handler in
+                server.now += 2 * 3600 * second
+                counts.update { $0 = (0..<4).map { _ in server.endExpiredCalls(handler) } }
+            }
+            withExtendedLifetime(connection) { #expect(counts.value == [1, 1, 1, 0]) }
+        }
+    }
+
+    @Test func aServerStopsWhileConnectionsArePaused() throws {
+        let server = try TestServer(settings: oneStreamPerTurn)
+        let connections = (0..<20).map { _ in RawConnection(port: server.port) }
+        for connection in connections {
+            connection.write(Frames.preface + Bytes((0..<2000).map { _ in Frames.settings }.joined()))
+        }
+        server.stop()
+        for connection in connections { #expect(connection.readToEnd() != nil) }
+    }
+
+    /// Opens 10,000 streams, resets each at once, and returns the duration of the slowest of 20 calls on another connection.
+    private func slowestCallDuringFlood(_ server: TestServer, _ client: GRPCClientChannel) -> Duration {
+        let path = TestMethod.echo.path
+        let flood = RawConnection(port: server.port)
+        flood.write(Frames.preface + Frames.settings)
+        for start in stride(from: 1, to: 20_000, by: 1000) as StrideTo<UInt32> {
+            let calls = stride(from: start, to: start + 1000, by: 2).map { stream in
+                Frames.headers(path: path, stream: stream)
+                    + Frames.frame(type: 3, flags: 0, stream: stream, [0, 0, 0, 8])
+            }
+            flood.write(Bytes(calls.joined()))
+        }
+        let durations = (0..<20).map { _ in
+            ContinuousClock().measure { #expect(client.call(path, message: [1]) == .success([1])) }
+        }
+        return durations.max() ?? .zero
+    }
+
+    /// Without turns, one of the calls waits for all streams of the flood. Other tests may delay the calls as well.
+    @Test func aFloodDoesNotDelayOtherConnections() throws {
+        try withServer { server, client in
+            let isFair = (0..<3).contains { _ in slowestCallDuringFlood(server, client) < .milliseconds(500) }
+            #expect(isFair)
+        }
+    }
+
+    @Test func connectionsAreReadWhileEveryRoundIsLongAndHasAWakeUp() async {
+        await #expect(processExitsWith: .success) {
+            let server = try TestServer()
+            let connection = RawConnection(port: server.port)
+            connection.write(Frames.preface + Frames.settings + Frames.headers(path: TestMethod.stream.path, stream: 1))
+            #expect(server.wait { $0.opened.count == 1 })
+            let remainingRounds = Mutexed(1000)
+            @Sendable func round() {
+                server.run { _, _ in
+                    usleep(5000)
+                    remainingRounds.update { $0 -= 1 }
+                    if remainingRounds.value > 0, server.seen.value.opened.count == 1 { round() }
+                }
+            }
+            round()
+            #expect(server.wait { _ in remainingRounds.value < 995 })
+            connection.write(Frames.headers(path: TestMethod.stream.path, stream: 3))
+            #expect(server.wait { $0.opened.count == 2 })
+            server.stop()
+            #expect(remainingRounds.value > 0)
+        }
+    }
+
+    @Test func anEndlessHeaderBlockClosesTheConnection() throws {
+        var settings = GRPCServerSettings()
+        settings.http2.maxMetadataByteCount = 50_000
+        try withServer(settings: settings) { server, _ in
+            let connection = RawConnection(port: server.port)
+            let part = Bytes(repeating: 0, count: 16_000)
+            connection.write(Frames.preface + Frames.settings + Frames.frame(type: 1, flags: 0, stream: 1, [0x83]))
+            for _ in 0..<4 { connection.write(Frames.frame(type: 9, flags: 0, stream: 1, part)) }
+            #expect(connection.readToEnd() != nil)
+        }
+    }
+
+    @Test func streamsOfAClosedConnectionEnd() throws {
+        try withServer { server, client in
+            let connection = RawConnection(port: server.port)
+            let streams = stride(from: 1, to: 400, by: 2).map { stream in
+                Frames.headers(path: TestMethod.stream.path, stream: UInt32(stream))
+            }
+            connection.write(Frames.preface + Frames.settings + Bytes(streams.joined()))
+            #expect(server.wait { $0.opened.count == streams.count })
+            connection.endWriting()
+            #expect(server.wait { $0.ended.count == streams.count })
+            #expect(client.call(TestMethod.echo.path, message: [1]) == .success([1]))
+        }
+    }
+
+    @Test(arguments: [[], [0, 0], Frames.frame(type: 9, flags: 0, stream: 1, [])])
+    func aClosedConnectionLeavesNothingHoweverItEnds(ending: Bytes) throws {
+        try withServer { server, _ in
+            let connection = open(server, streamCount: 3000)
+            connection.write(ending)
+            connection.endWriting()
+            #expect(connection.readToEnd() != nil)
+            #expect(
+                wait(server) {
+                    $0.connections.isEmpty && $0.activeCalls == 0 && $0.requestByteCount == 0
+                        && $0.filterContext.silentCallCount == 0
+                })
+        }
+    }
+
+    @Test func silentCallsBeyondTheBudgetReachTheCoreWithTheirFirstMessage() throws {
+        var settings = GRPCServerSettings()
+        settings.http2.maxSilentCallCount = 10
+        try withServer(settings: settings) { server, client in
+            let calls = (0..<100).map { _ in client.openStream(TestMethod.stream.path) }
+            #expect(client.call(TestMethod.echo.path, message: [1]) == .success([1]))
+            #expect(server.wait { $0.opened.count == 10 })
+            for (number, call) in calls.enumerated().reversed() {
+                client.send(call, message: [UInt8(number)])
+                #expect(nextMessage(client, call) == [UInt8(number)])
+            }
+        }
+    }
+
+    // MARK: Memory
+
+    private func open(_ server: TestServer, streamCount: UInt32) -> RawConnection {
+        let connection = RawConnection(port: server.port)
+        let streams = (0..<streamCount).map { Frames.headers(path: TestMethod.echo.path, stream: 2 * $0 + 1) }
+        connection.write(Frames.preface + Frames.settings + Bytes(streams.joined()))
+        return connection
+    }
+
+    /// Waits until a condition is true on the loop's thread.
+    private func wait(_ server: TestServer, until condition: @escaping @Sendable (GRPCServer) -> Bool) -> Bool {
+        let isTrue = Mutexed(false)
+        return server.wait { _ in
+            server.perform { server, _ in isTrue.update { $0 = condition(server) } }
+            return isTrue.value
+        }
+    }
+
+    @Test func theConnectionWithTheMostStreamsIsClosedIfMemoryIsShort() throws {
+        let evictionCount = Mutexed(0)
+        var settings = GRPCServerSettings()
+        settings.maxRequestByteCount = 2 << 20
+        settings.reportEviction = { _, _ in evictionCount.update { $0 += 1 } }
+        try withServer(settings: settings) { server, client in
+            let small = open(server, streamCount: 10)
+            #expect(open(server, streamCount: 300).readToEnd()?.contains("too_much_memory") == true)
+            #expect(small.readToEnd(timeoutMilliseconds: 100) == nil)
+            #expect(client.call(TestMethod.echo.path, message: [1]) == .success([1]))
+            #expect(evictionCount.value == 1)
+        }
+    }
+
+    @Test func unfinishedHeaderBlocksShareALimit() throws {
+        var settings = GRPCServerSettings()
+        (settings.http2.maxPartialBlockByteCount, settings.http2.maxPlainHeaderByteCount) = (80_000, 10_000)
+        try withServer(settings: settings) { server, _ in
+            func open(partCount: Int) -> RawConnection {
+                let connection = RawConnection(port: server.port)
+                let start = Frames.preface + Frames.settings + Frames.frame(type: 1, flags: 0, stream: 1, [])
+                let part = Frames.frame(type: 9, flags: 0, stream: 1, Bytes(repeating: 120, count: 8000))
+                connection.write(start + repeatElement(part, count: partCount).joined())
+                return connection
+            }
+            let first = open(partCount: 9)
+            #expect(wait(server) { $0.filterContext.partialBlockByteCount == 72_000 })
+            #expect(open(partCount: 9).readToEnd() != nil)
+            #expect(open(partCount: 1).readToEnd(timeoutMilliseconds: 100) == nil)
+            #expect(first.readToEnd(timeoutMilliseconds: 1) == nil)
+            first.endWriting()
+            #expect(wait(server) { $0.filterContext.partialBlockByteCount == 0 })
+        }
+    }
+
+    @Test func incompleteMessagesCountUntilTheCoreReleasesThem() throws {
+        var settings = GRPCServerSettings()
+        settings.maxRequestByteCount = 2 << 20
+        try withServer(settings: settings) { server, client in
+            let long = Bytes(repeating: 1, count: 1 << 20)
+            for _ in 0..<5 { #expect(client.call(TestMethod.echo.path, message: long) == .success(long)) }
+            let connection = open(server, streamCount: 4)
+            for stream in [1, 3, 5, 7] as [UInt32] {
+                connection.write(Frames.frame(type: 0, flags: 0, stream: stream, [0, 0, 16, 0, 0]))
+                let part = Frames.frame(type: 0, flags: 0, stream: stream, Bytes(long.prefix(16_000)))
+                for _ in 0..<40 { connection.write(part) }
+            }
+            #expect(connection.readToEnd()?.contains("too_much_memory") == true)
+            #expect(client.call(TestMethod.echo.path, message: [1]) == .success([1]))
+        }
+    }
+}
