@@ -1,12 +1,12 @@
 """Starts members that find each other through the SRV records of a name server (dnsmasq) or the keys of a real etcd."""
 import contextlib
 import os
-import subprocess
 import tempfile
 import time
 
 from support.certificates import Authority, credentials
 from support.checks import check
+from support.names import name_server, without_system_authorities
 from support.servers import ETCD, SERVER, Client, Server, free_port, wait_until
 
 DOMAIN = "cluster.test"
@@ -44,23 +44,6 @@ def start_together(servers):
     expected = sorted(server.name for server in servers)
     wait_until(lambda: all(names(server) == expected for server in servers), 20, 0.1)
     return [names(server) for server in servers]
-
-
-@contextlib.contextmanager
-def name_server(records):
-    """Runs dnsmasq on the loopback interface, and selects it in the resolv.conf of this mount namespace."""
-    with tempfile.TemporaryDirectory(prefix="martlet-test-") as folder:
-        resolv = os.path.join(folder, "resolv.conf")
-        with open(resolv, "w", encoding="ascii") as file:
-            file.write("nameserver 127.0.0.1\noptions timeout:1 attempts:2\n")
-        subprocess.run(["mount", "--bind", resolv, "/etc/resolv.conf"], check=True)
-        with subprocess.Popen(["dnsmasq", "--keep-in-foreground", "--no-resolv", "--no-hosts", "--conf-file=/dev/null", "--user=root",
-                               "--listen-address=127.0.0.1", "--bind-interfaces", "--no-daemon", *records],
-                              stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
-            time.sleep(0.3)
-            yield
-            process.terminate()
-        subprocess.run(["umount", "/etc/resolv.conf"], check=True)
 
 
 def test_srv_records():
@@ -178,8 +161,9 @@ def test_discovery_with_tls():
         check("discovery rejects a server of another authority", wait_until(lambda: "retry connecting to discovery service" in rejected.log_tail(20000)),
               rejected.log_tail())
         rejected.stop()
-        known = member("m2", "--discovery-cacert", authority.certificate).start()
-        check("discovery uses certificates", names(known) == ["m2"], names(known))
+        with without_system_authorities():
+            known = member("m2", "--discovery-cacert", authority.certificate).start()
+        check("discovery uses certificates, and needs none of the system", names(known) == ["m2"], names(known))
         known.stop()
         with registry.client() as client:
             client.call("KV/DeleteRange", key=b"/_etcd/registry/tok/members/", range_end=b"/_etcd/registry/tok/members0")

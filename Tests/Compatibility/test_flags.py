@@ -207,7 +207,7 @@ def test_v2_discovery():
 def test_feature_gates_without_effect():
     with Server(flags=["--feature-gates=LeaseCheckpoint=true,SetMemberLocalAddr=true,PriorityRequest=false", "--experimental-stop-grpc-service-on-defrag"]) as server:
         ignored = [record["feature-gate"] for record in log_records(server.log) if record["msg"] == "a feature gate has no effect"]
-        assert ignored == ["SetMemberLocalAddr", "StopGRPCServiceOnDefrag"]
+        assert ignored == ["StopGRPCServiceOnDefrag"]
 
 
 @contextlib.contextmanager

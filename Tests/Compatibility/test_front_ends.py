@@ -1,4 +1,4 @@
-"""A server with several gRPC front ends, as on a machine with many cores. `make races` runs these and other tests under ThreadSanitizer."""
+"""A server with several gRPC front ends, as on a machine with many cores. `make sanitizers` runs these and other tests under ThreadSanitizer."""
 import os
 import subprocess
 import sys

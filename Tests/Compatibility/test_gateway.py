@@ -73,7 +73,7 @@ def test_discovery_with_tls():
         with name_server([*records, f"--address=/{DOMAIN}/127.0.0.1"]), Gateway(f"--discovery-srv={DOMAIN}", "--trusted-ca-file", authority.certificate) as gateway:
             ready, rejected = gateway.wait("ready to proxy client requests"), gateway.wait("failed to validate discovered endpoints")
             check("an endpoint with a certificate for the domain is used", ready["endpoints"] == [f"m{ports[0]}.{DOMAIN}:{ports[0]}"], ready)
-            check("an endpoint of another authority is rejected", f"m{ports[1]}" in rejected["error"] and "issuer" in rejected["error"], rejected)
+            check("an endpoint of another authority is rejected", f"m{ports[1]}" in rejected["error"] and "unknown authority" in rejected["error"], rejected)
 
 
 def test_watches():

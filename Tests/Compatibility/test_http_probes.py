@@ -115,6 +115,8 @@ def listeners(binary):
 
 def test_listeners():
     ours, etcds = listeners(Server().command[0]), listeners(ETCD)
+    codes = (etcds.pop("gRPC on the metrics port"), ours["gRPC on the metrics port"])
+    check("gRPC on a plain metrics port is unimplemented; it is unavailable in etcd, which has no HTTP/2 there", codes == (14, 12), codes)
     different = [f"{name}: etcd {etcds[name]}, Martlet {ours[name]}" for name in etcds if etcds[name] != ours[name]]
     check(f"{len(etcds)} requests to all kinds of listeners have the responses of a real etcd", not different, "\n       ".join(different))
 

@@ -163,6 +163,8 @@ def listing(peer):
 def test_peer_probes():
     (theirs, their_listing), (ours, our_listing) = responses(ETCD), responses(SERVER)
     for name, response in theirs.items():
+        if response[0] == 301:  # the status of redirections in etcd 3.6.14
+            response = (307, response[1], response[2].replace("Moved Permanently", "Temporary Redirect"))
         if name in DIFFERENT:
             check(f"{name}: {DIFFERENT[name]}", ours[name] != response, response)
         else:

@@ -102,8 +102,8 @@ def test_rejected_servers(files):  # pylint: disable=redefined-outer-name
         for authority in (files.authority, files.other):
             with open(authority.certificate, encoding="ascii") as source:
                 file.write(source.read())
-    for pair, reason in ((files.stranger, "unable to get local issuer certificate"), (files.expired, "certificate has expired"),
-                         (files.elsewhere, "x509: certificate is not valid for"), (files.revoked, "revoked")):
+    for pair, reason in ((files.stranger, "x509: certificate signed by unknown authority"), (files.expired, "certificate has expired"),
+                         (files.elsewhere, "x509: certificate is valid for"), (files.revoked, "revoked")):
         flags = [*files.flags(files.members[0]), "--peer-crl-file", files.revocations]
         with contextlib.closing(Cluster(["martlet"] * 2, Settings(scheme="https", flags=flags))) as cluster:
             first, second = cluster.members

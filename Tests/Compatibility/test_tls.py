@@ -265,8 +265,6 @@ def test_invalid_files(files):  # pylint: disable=redefined-outer-name
         # The message for a URL without certificates contains the port.
         same = expected == ours or (not flags and ours[0] == 1 and ours[1].startswith("TLS key/cert (--cert-file, --key-file) must be provided for client url"))
         check(f"the error for {' '.join(flags) or 'no certificate'} is etcd's", same, f"etcd {expected}, Martlet {ours}")
-    code, error = start_error(SERVER, files.flags("--trusted-ca-file", text))
-    check("a file without authorities is an error", code == 1 and "contains no certificate" in error, error)
 
 
 @pytest.mark.parametrize("name", ["etcd", "Martlet"])

@@ -3,14 +3,20 @@ import struct
 from typing import Dict, Optional
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-DATA, HEADERS, PRIORITY, RST_STREAM, SETTINGS, PING, WINDOW_UPDATE, CONTINUATION = 0, 1, 2, 3, 4, 6, 8, 9
-END_STREAM, END_HEADERS = 1, 4
+DATA, HEADERS, PRIORITY, RST_STREAM, SETTINGS, PING, GOAWAY, WINDOW_UPDATE, CONTINUATION = 0, 1, 2, 3, 4, 6, 7, 8, 9
+END_STREAM, ACK, END_HEADERS, PADDED, HAS_PRIORITY = 1, 1, 4, 8, 0x20
+HEADER_TABLE_SIZE, INITIAL_WINDOW_SIZE = 1, 4  # settings
 REQUEST = {":method": "POST", ":scheme": "http", ":path": "/etcdserverpb.KV/Range", ":authority": "localhost", "te": "trailers",
            "content-type": "application/grpc"}
 
 
 def frame(kind: int, flags: int, stream: int, payload: bytes = b"") -> bytes:
     return struct.pack(">I", len(payload))[1:] + bytes([kind, flags]) + struct.pack(">I", stream) + payload
+
+
+def padded(payload: bytes, count: int) -> bytes:
+    """The payload of a frame with the flag PADDED."""
+    return bytes([count]) + payload + bytes(count)
 
 
 def string(text: bytes) -> bytes:

@@ -1,0 +1,103 @@
+"""Replaces the revocation list or the authorities of a running server, which must close the connections that are no longer permitted.
+
+etcd 3.6.14 checks a certificate only during the handshake."""
+import contextlib
+import ssl
+import time
+from pathlib import Path
+from typing import Dict, Tuple, Union
+
+import pytest
+
+from support.certificates import Authority, replace
+from support.checks import check
+from support.http2_client import HTTP2Client
+from support.http_client import HTTPClient
+from support.ports import Certificates, SecureServer
+
+WATCH = "Watch/Watch"
+CLOSING_SECONDS = 10
+
+
+class Watch:
+    """A gRPC connection with a watch."""
+
+    def __init__(self, endpoint: str, tls: ssl.SSLContext) -> None:
+        self.client = HTTP2Client(endpoint, tls)
+        self.stream = self.client.start_call(WATCH, create_request={"key": b"k"})
+        assert self.client.wait(lambda: self.stream.messages(WATCH)), (self.stream, self.client)
+
+    def is_closed_within(self, seconds: float) -> bool:
+        return self.client.wait(lambda: self.client.is_closed, seconds)
+
+    def works(self) -> bool:
+        self.client.call("KV/Put", key=b"k")
+        return self.client.wait(lambda: len(self.stream.messages(WATCH)) == 2)
+
+    def close(self) -> None:
+        self.client.close()
+
+
+class IdleConnection:
+    """An HTTP/1.1 connection after its first request."""
+
+    def __init__(self, endpoint: str, tls: ssl.SSLContext, path: str) -> None:
+        self.client, self.path = HTTPClient(endpoint, tls=tls), path
+        self.client.connection.connect()
+        self.client.connection.auto_open = False  # a new connection would hide that the server has closed this one
+        assert self.works()
+
+    def is_closed_within(self, seconds: float) -> bool:
+        self.client.connection.sock.settimeout(seconds)
+        try:
+            return not self.client.connection.sock.recv(1)
+        except OSError as error:
+            return not isinstance(error, TimeoutError)
+
+    def works(self) -> bool:
+        try:
+            return self.client.request("GET", self.path)[0] == 200
+        except OSError:
+            return False
+
+    def close(self) -> None:
+        self.client.close()
+
+
+def connect(server: SecureServer, certificates: Certificates, pair: Tuple[str, str], stack: contextlib.ExitStack) -> Dict[str, Union[Watch, IdleConnection]]:
+    """Opens a connection of each kind with a certificate."""
+    http = certificates.context("http/1.1", pair=pair)
+    connections = {"a gRPC connection with a watch": Watch(server.endpoint, certificates.context("h2", pair=pair)),
+                   "an idle connection to the client port": IdleConnection(server.endpoint, http, "/health"),
+                   "an idle connection to the metrics port": IdleConnection(server.metrics, http, "/health"),
+                   "an idle connection to the peer port": IdleConnection(server.peer, http, "/version")}
+    for connection in connections.values():
+        stack.callback(connection.close)
+    return connections
+
+
+@pytest.mark.parametrize("change", ["revocation", "revocation without the server's key", "removal of the authority"])
+def test_established_connections(change: str, tmp_path: Path) -> None:
+    """No client connects after the change, so the server must notice the new file by itself."""
+    certificates, is_revocation = Certificates(str(tmp_path)), change.startswith("revocation")
+    authority, other = certificates.authority, Authority(str(tmp_path), "other")
+    permitted, excluded = authority.issue("permitted"), (authority if is_revocation else other).issue("excluded")
+    authorities, revocations = tmp_path / "authorities.crt", str(tmp_path / "current.crl")
+    authorities.write_bytes(Path(authority.certificate).read_bytes() + Path(other.certificate).read_bytes())
+    flags = ["--client-cert-auth", "--trusted-ca-file", str(authorities), "--peer-client-cert-auth", "--peer-trusted-ca-file", str(authorities)]
+    if is_revocation:
+        replace(authority.revoke(), revocations)
+        flags += ["--client-crl-file", revocations, "--peer-crl-file", revocations]
+    with SecureServer(certificates, flags, permitted) as server, contextlib.ExitStack() as stack:
+        remaining, closing = (connect(server, certificates, pair, stack) for pair in (permitted, excluded))
+        if change.endswith("key"):
+            Path(certificates.key).unlink()
+        if is_revocation:
+            replace(authority.revoke("excluded"), revocations)
+        else:
+            replace(authority.certificate, str(authorities))
+        deadline = time.monotonic() + CLOSING_SECONDS
+        for name, connection in closing.items():
+            check(f"{change}: {name} is closed within {CLOSING_SECONDS} s", connection.is_closed_within(max(0.1, deadline - time.monotonic())), "it is open")
+        for name, connection in remaining.items():
+            check(f"{change}: {name} of another client continues", connection.works(), server.log_tail())
