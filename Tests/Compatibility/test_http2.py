@@ -283,6 +283,13 @@ def test_unusual_frames(port: str, connect: Connect) -> None:
             check(f"{port}: a call with {name} succeeds", is_successful(client.finish(call)), (call, client))
 
 
+def test_long_name_of_a_method(connect: Connect) -> None:
+    """Unlike etcd, Martlet quotes only its start."""
+    with connect(PLAIN) as client:
+        stream = client.finish(client.open(headers(client.grpc_fields("KV/" + "x" * 10_000)), message(b""), ends=True))
+        assert stream.grpc_status == (12, f"unknown method {'x' * 256} for service etcdserverpb.KV")
+
+
 def test_error_text_is_encoded(connect: Connect) -> None:
     with connect(PLAIN) as client:
         call = client.finish(client.open(headers({**client.grpc_fields(RANGE), ":path": "/100%/Call"}), RANGE_MESSAGE, ends=True))

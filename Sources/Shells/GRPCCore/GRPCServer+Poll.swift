@@ -38,15 +38,7 @@ extension GRPCServer {
         return completions
     }
 
-    /// Number of completions between two readings of the clock.
-    private static let completionsPerClockReading = 16
-
     var isTurnOver: Bool { martlet_monotonic_now() - turnStart >= settings.turnNanoseconds }
-
-    private func isTurnOver(after completions: Int) -> Bool {
-        (exchange(&hasCompressedMessages, with: false) || completions % Self.completionsPerClockReading == 0)
-            && isTurnOver
-    }
 
     /// Passes new calls to the handler until the turn is over. Returns their number.
     func deliverRequests<Handler: CallHandler>(_ handler: Handler) -> Int {
@@ -54,7 +46,7 @@ extension GRPCServer {
         while let request = events.nextRequest() {
             complete(request.tag, succeeded: request.succeeded, handler)
             count += 1
-            if isTurnOver(after: count) { break }
+            if isTurnOver { break }
         }
         return count
     }
@@ -68,7 +60,7 @@ extension GRPCServer {
             // Freeing the slot of a completed call is cheap, and must keep up with the arrival of calls.
             if done.tag.event == .finish { continue }
             completions += 1
-            if isTurnOver(after: completions) { break }
+            if isTurnOver { break }
         }
         return completions
     }

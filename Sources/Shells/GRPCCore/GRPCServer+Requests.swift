@@ -96,7 +96,6 @@ extension GRPCServer {
         guard let buffer = unsafe slots[slot].storage.pointee.received else { return nil }
         unsafe slots[slot].storage.pointee.received = nil
         let message = unsafe ReceivedMessage(buffer)
-        if message.isCompressed { hasCompressedMessages = true }
         return message
     }
 }

@@ -92,8 +92,6 @@ package final class GRPCServer: CallTransport {
     /// Statistics of calls, by index in `registered`.
     let lockedCounts = Mutex(GRPCCallCounts())
     package var counts: GRPCCallCounts { lockedCounts.withLock { $0 } }
-    /// Whether the current poll has received a compressed message. A single one can take the time of a turn.
-    var hasCompressedMessages = false
     var isDraining = false
     var hasShutDown = false
     var isClosed = false

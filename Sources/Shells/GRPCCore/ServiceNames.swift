@@ -11,15 +11,19 @@ struct ServiceNames {
         names = Set(paths.map { Self.split(Bytes(text: $0))?.service ?? [] })
     }
 
+    /// Maximum length in bytes of an unknown name in an error.
+    private static let maxQuotedByteCount = 256
+
     /// Returns the error for a path that is not registered.
     func error(forPath path: Bytes) -> EtcdError {
         guard let (service, method) = Self.split(path) else {
             return EtcdError(.unimplemented, "malformed method name: \(path.quotedPrefix)")
         }
+        func text(_ name: Bytes) -> String { Bytes(name.prefix(Self.maxQuotedByteCount)).text }
         if names.contains(service) {
-            return EtcdError(.unimplemented, "unknown method \(method.text) for service \(service.text)")
+            return EtcdError(.unimplemented, "unknown method \(text(method)) for service \(service.text)")
         }
-        return EtcdError(.unimplemented, "unknown service \(service.text)")
+        return EtcdError(.unimplemented, "unknown service \(text(service))")
     }
 
     /// Splits a path at its last slash, without the leading one; nil if there is no other slash.
