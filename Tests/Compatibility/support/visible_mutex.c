@@ -1,4 +1,4 @@
-// Shows ThreadSanitizer how a contended `Mutex` of Swift changes its owner, which happens in the kernel. Scripts/test-races links
+// Shows ThreadSanitizer how a contended `Mutex` of Swift changes its owner, which happens in the kernel. Scripts/test-sanitizers links
 // these functions into the server, where they replace and call those of the Synchronization library.
 #define _GNU_SOURCE
 #include <dlfcn.h>
