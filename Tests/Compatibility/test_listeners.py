@@ -3,11 +3,13 @@
 The expected behaviour is that of etcd 3.6.14, unless a test states otherwise. `--server` with etcd's path verifies it."""
 import contextlib
 import http.client
+import itertools
 import os
 import resource
 import select
 import socket
 import ssl
+import struct
 import time
 from pathlib import Path
 from typing import Dict, Iterator, Optional, Sequence
@@ -17,7 +19,7 @@ import pytest
 from support.certificates import Authority, openssl
 from support.checks import check, note
 from support.cluster import Cluster, Location, Member, Settings, command_line
-from support.http2 import DATA, END_HEADERS, END_STREAM, HEADERS, PING, PREFACE, RST_STREAM, SETTINGS, field, frame, headers
+from support.http2 import DATA, END_HEADERS, END_STREAM, HEADERS, PING, PREFACE, RST_STREAM, SETTINGS, WINDOW_UPDATE, field, frame, headers
 from support.http2_client import HTTP2Client
 from support.http_client import HTTPClient
 from support.names import name_server, system_file
@@ -151,6 +153,74 @@ def test_unread_metrics() -> None:
         check("the metrics are served again, and the server needs at most 128 MB", is_served and megabytes <= 128, f"{megabytes} MB")
 
 
+def test_partly_read_metrics() -> None:
+    with PlainServer() as server, contextlib.ExitStack() as stack:
+        with HTTPClient(server.ports["metrics"], PATIENCE) as client:
+            window = len(client.request("GET", "/metrics")[2]) - 20_000
+        for _ in range(15):
+            connection = stack.enter_context(socket.create_connection(("127.0.0.1", int(server.ports["metrics"].split(":")[1])), PATIENCE))
+            connection.sendall(PREFACE + frame(SETTINGS, 0, 0, struct.pack(">HI", 4, window)) + frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", 1 << 30)))
+            connection.sendall(b"".join(frame(HEADERS, END_HEADERS | END_STREAM, 2 * number + 1, headers({":method": "GET", ":path": "/metrics"})) for number in range(60)))
+            assert len(connection.makefile("rb").read(60 * window)) == 60 * window
+        megabytes = server.memory("RssAnon") >> 20
+        check("the last 20 kB of 900 responses need at most 80 MB", megabytes <= 80, f"{megabytes} MB")
+
+
+def test_requests_for_metrics_leave_slots_for_probes() -> None:
+    with PlainServer(WITH_FEW_DESCRIPTORS) as server, HTTP2Client(server.ports["metrics"]) as client:
+        streams = [client.new_stream() for _ in range(40)]
+        client.send(b"".join(frame(HEADERS, END_HEADERS | END_STREAM, stream.number, headers({":method": "HEAD", ":path": "/metrics"})) for stream in streams))
+        statuses = [client.finish(stream).status for stream in streams]
+        check("of 40 requests for the metrics, not all wait in the 48 slots", set(statuses) == {200, 503}, statuses)
+
+
+def test_long_header_fields_take_turns() -> None:
+    """Each request has 15 references to a value of 3,900 bytes, so that 40 kB of input contain 53 MB."""
+    block = headers({":method": "GET", ":path": "/livez"})
+    value = b"\x40\x01a\x7f\xbd\x1d" + b"\xff" * 3900
+    with PlainServer() as server, HTTP2Client(server.ports["metrics"]) as hostile, HTTP2Client(server.ports["metrics"]) as client:
+        frames = (frame(HEADERS, END_HEADERS, number, block + value * (number == 1) + b"\xbe" * 15) + frame(RST_STREAM, 0, number, bytes(4)) for number in range(1, 1800, 2))
+        hostile.numbers = itertools.count(1801, 2)
+        hostile.send(b"".join(frames))
+        last, count = hostile.start_request("GET", "/livez"), 0
+        while not hostile.wait(lambda: last.is_closed, 0.001) and not hostile.is_closed and client.request("GET", "/livez").status == 200:
+            count += 1
+        check("at least 100 probes succeed one after another beside 900 such requests", count >= 100 and last.status == 200, (count, last))
+
+
+@pytest.mark.parametrize("kind", ["messages", "header fields"])
+def test_memory_of_websockets(kind: str) -> None:
+    """Each long message is followed by the start of a frame."""
+    message = b'{"create_request":{"key":"aw=="}}'.ljust(2_000_000 if kind == "messages" else 0)
+    cookie = "a" * 60_000 if kind == "header fields" else ""
+    with PlainServer(WITH_LITTLE_MEMORY) as server, contextlib.ExitStack() as stack:
+        for _ in range(150 if kind == "messages" else 3500):
+            connection = stack.enter_context(socket.create_connection(("127.0.0.1", int(server.endpoint.split(":")[1])), PATIENCE))
+            connection.sendall(("GET /v3/watch HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\n"
+                                f"Sec-WebSocket-Key: a\r\nCookie: token={cookie}\r\n\r\n").encode())
+            if b" 101 " in connection.recv(4096):
+                connection.sendall(b"\x81\xff" + struct.pack(">QI", len(message), 0) + message + b"\x81\xfe\x00")
+                assert b"created" in connection.recv(4096)
+        megabytes = server.memory("RssAnon") >> 20
+        check(f"{kind} of WebSocket connections need at most 160 MB of 512", megabytes <= 160, f"{megabytes} MB")
+
+
+def test_new_responses_do_not_replace_those_being_read(tmp_path: Path) -> None:
+    certificates = Certificates(str(tmp_path))
+    server = SecureServer(certificates)
+    server.command[:0] = WITH_LITTLE_MEMORY
+    with server, server.client() as other, HTTP2Client(server.endpoint, certificates.context("h2"), window=0) as client:
+        for number in range(20):
+            other.call("KV/Put", key=b"k%d" % number, value=bytes(1 << 20))
+        streams = []
+        for _ in range(7):
+            streams.append(client.start_request("POST", "/v3/kv/range", b'{"key":"aw==","range_end":"bA=="}'))
+            assert client.wait(lambda: streams[-1].blocks), client
+        assert client.ping()
+        states = [(stream.status, stream.is_closed) for stream in streams]
+        check("four responses of 28 MB fit into a quarter of 512 MiB, and further ones are refused", states == [(200, False)] * 4 + [(503, False)] * 3, states)
+
+
 def test_connections_that_do_not_read() -> None:
     """The responses to PING fill each socket, so that the server cannot send the reset of the last stream."""
     block = headers({":method": "GET", ":scheme": "http", ":path": "/livez"})
@@ -221,7 +291,7 @@ def test_memory_of_the_gateway(kind: str, tmp_path: Path) -> None:
         last = client.start_request("GET", "/health")
         assert client.wait(lambda: last.blocks or last.is_closed), client
         megabytes = server.memory("RssAnon") >> 20
-        check(f"{kind} need at most 160 MB of 512, and probes succeed", megabytes <= 160 and last.status == 200, f"{megabytes} MB, {last}")
+        check(f"{kind} need at most 240 MB of 512, and probes succeed", megabytes <= 240 and last.status == 200, f"{megabytes} MB, {last}")
 
 
 @pytest.mark.parametrize("port", ["metrics", "client"])

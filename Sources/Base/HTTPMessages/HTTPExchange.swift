@@ -13,6 +13,14 @@ package struct HTTPExchange: Sendable {
         case chunk(Bytes, fields: [HTTPField])
         /// The end of the body, with its last chunk.
         case end(Bytes)
+
+        /// Size of the part's body in bytes.
+        package var byteCount: Int {
+            switch self {
+            case .response(let response): response.body.count
+            case .chunk(let bytes, _), .end(let bytes): bytes.count
+            }
+        }
     }
 
     /// An event that the server reports on its own thread.

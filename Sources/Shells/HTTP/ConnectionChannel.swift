@@ -113,7 +113,10 @@ final class ConnectionChannel: BaseChannel, @unchecked Sendable {
                 buffers.append(part)
                 freeCount -= part.readableBytes
             }
-            guard writes[0].bytes.readableBytes == 0 else { break }
+            guard writes[0].bytes.readableBytes == 0 else {
+                writes[0].bytes.compact()
+                break
+            }
             flushedCount -= 1
             if let promise = writes.removeFirst().promise { promises.append(promise) }
         }

@@ -20,6 +20,8 @@ final class HTTP2Connection: ChannelDuplexHandler {
     private let makeHandler: () -> HTTPConnection
     private var context: ChannelHandlerContext?
     private var streams: [Int32: HTTP2Stream] = [:]
+    /// The input that waits for the connection's next turn; nil if there is none.
+    private var input: ByteBuffer?
     private var isReadPending = false
     private var isProcessing = false
     private var isDraining = false
@@ -73,14 +75,28 @@ final class HTTP2Connection: ChannelDuplexHandler {
     // MARK: Input
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard !isClosing else { return }
-        guard session.receive(unwrapInboundIn(data)) else { return context.close(promise: nil) }
+        guard input == nil else { return _ = input?.writeImmutableBuffer(unwrapInboundIn(data)) }
+        input = unwrapInboundIn(data)
+        receive()
+    }
+
+    /// Processes the input of one turn, and schedules the next one.
+    private func receive() {
+        guard let context, !isClosing, var bytes = input.take() else { return }
+        switch session.receive(&bytes) {
+        case .failed: return context.close(promise: nil)
+        case .consumed: break
+        case .paused:
+            input = bytes
+            context.eventLoop.assumeIsolated().execute { self.receive() }
+        }
         process()
+        if isReadPending, self.context != nil { read(context: context) }
     }
 
     /// Reads no input while the client does not read, because frames such as PING cause output.
     func read(context: ChannelHandlerContext) {
-        isReadPending = !context.channel.isWritable
+        isReadPending = !context.channel.isWritable || input != nil
         if !isReadPending { context.read() }
     }
 
@@ -117,7 +133,7 @@ final class HTTP2Connection: ChannelDuplexHandler {
     private func deliver(_ event: HTTP2Session.Event, of number: Int32, _ context: ChannelHandlerContext) {
         switch event {
         case .request(let fields):
-            let stream = HTTP2Stream(number, of: self, context, maxUnsentByteCount: settings.maxUnsentByteCount)
+            let stream = HTTP2Stream(number, of: self, context)
             streams[number] = stream
             table.setWaiting(id, false)
             try? stream.activate { try $0.addHandler(makeHandler()) }

@@ -20,6 +20,18 @@ final class HTTP2Session {
         case closed
     }
 
+    /// The result of `receive`.
+    enum Progress {
+        case consumed
+        /// The turn is over. `receive` must be called again with the rest, even if it is empty.
+        case paused
+        /// The connection must be closed at once.
+        case failed
+    }
+
+    /// Size in bytes of the decoded header fields after which a turn is over. A few bytes of input can refer to long fields.
+    private static let turnByteCount = 4096
+
     /// Copies a part of a stream's response body, and returns its length and whether the body ends with it.
     typealias BodySource = (_ stream: Int32, _ target: UnsafeMutableRawBufferPointer) -> (count: Int, isEnd: Bool)
 
@@ -31,6 +43,9 @@ final class HTTP2Session {
     /// The fields of the current header block, and their size in bytes.
     private var fields: [Field] = []
     private var headerByteCount = 0
+    /// Size in bytes of the fields of the current turn.
+    private var decodedByteCount = 0
+    private var isTurnOver: Bool { decodedByteCount >= Self.turnByteCount }
 
     /// - Parameter maxStreamCount: Nil if the client is `HTTP2Filter`, which has its own limits.
     init(maxHeaderByteCount: Int, maxStreamCount: UInt32?, readBody: @escaping BodySource) {
@@ -76,11 +91,15 @@ final class HTTP2Session {
 
     // MARK: Input
 
-    /// Processes input. Returns false if the connection must be closed at once.
-    func receive(_ bytes: ByteBuffer) -> Bool {
-        unsafe bytes.withUnsafeReadableBytes {
-            unsafe nghttp2_session_mem_recv(session, $0.baseAddress?.assumingMemoryBound(to: UInt8.self), $0.count) >= 0
+    /// Processes the input of one turn, and removes it.
+    func receive(_ bytes: inout ByteBuffer) -> Progress {
+        decodedByteCount = 0
+        let count = unsafe bytes.withUnsafeReadableBytes {
+            unsafe nghttp2_session_mem_recv(session, $0.baseAddress?.assumingMemoryBound(to: UInt8.self), $0.count)
         }
+        guard count >= 0 else { return .failed }
+        bytes.moveReaderIndex(forwardBy: count)
+        return isTurnOver ? .paused : .consumed
     }
 
     private static func from(_ context: UnsafeMutableRawPointer?) -> HTTP2Session {
@@ -96,10 +115,11 @@ final class HTTP2Session {
         }
         unsafe nghttp2_session_callbacks_set_on_header_callback(callbacks) {
             _, _, name, nameCount, value, valueCount, _, context in
-            unsafe HTTP2Session.from(context).received(
+            let owner = unsafe HTTP2Session.from(context)
+            unsafe owner.received(
                 UnsafeBufferPointer(start: name, count: nameCount), UnsafeBufferPointer(start: value, count: valueCount)
             )
-            return 0
+            return owner.isTurnOver ? NGHTTP2_ERR_PAUSE.rawValue : 0
         }
         unsafe nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks) {
             _, _, stream, start, count, context in
@@ -119,7 +139,9 @@ final class HTTP2Session {
 
     private func received(_ name: UnsafeBufferPointer<UInt8>, _ value: UnsafeBufferPointer<UInt8>) {
         // Each field counts with 32 bytes more (RFC 9113, section 6.5.2).
-        headerByteCount += name.count + value.count + 32
+        let byteCount = name.count + value.count + 32
+        headerByteCount += byteCount
+        decodedByteCount += byteCount
         if headerByteCount <= maxHeaderByteCount { unsafe fields.append((Bytes(name), Bytes(value))) }
     }
 

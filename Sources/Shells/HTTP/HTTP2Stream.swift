@@ -26,10 +26,10 @@ final class HTTP2Stream: BaseChannel, @unchecked Sendable {
     private var body = Deque<ByteBuffer>()
     private var bodyByteCount = 0
 
-    init(_ number: Int32, of connection: HTTP2Connection, _ context: ChannelHandlerContext, maxUnsentByteCount: Int) {
+    init(_ number: Int32, of connection: HTTP2Connection, _ context: ChannelHandlerContext) {
         self.number = number
         self.connection = connection
-        super.init(on: context.eventLoop, origin: context.origin, maxUnsentByteCount: maxUnsentByteCount)
+        super.init(on: context.eventLoop, origin: context.origin, maxUnsentByteCount: UnreadResponses.longByteCount)
     }
 
     // MARK: Request
@@ -109,7 +109,9 @@ final class HTTP2Stream: BaseChannel, @unchecked Sendable {
                 unsafe UnsafeMutableRawBufferPointer(rebasing: target[count...]).copyMemory(from: part)
                 return part.count
             }
-            if bytes.readableBytes > 0 { body.prepend(bytes) }
+            guard bytes.readableBytes > 0 else { continue }
+            bytes.compact()
+            body.prepend(bytes)
         }
         bodyByteCount -= count
         if !isWritable { eventLoop.execute { [self] in updateWritability() } }

@@ -67,6 +67,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     private var request: ReceivedRequest?
     /// The memory that is reserved for the header fields of the current request, in bytes.
     private var headByteCount = 0
+    private var responseKind = HTTPConnectionTable.ResponseKind.call
     /// Whether the connection closes after the current response.
     private var isLastRequest = false
     /// Whether to read from the socket as soon as the connection allows it.
@@ -229,22 +230,14 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         let byteCount = head.excessByteCount
         guard table.reserveBuffer(byteCount: byteCount, heldByteCount: 0) else { return reject(.invalidRequest(431)) }
         headByteCount = byteCount
-        let fields = head.headers.map { HTTPField($0.name, $0.value) }
-        let action: HTTPAction
-        if let content = HTTPRequest(method: head.method.rawValue, target: head.uri, fields: fields) {
-            var received = ReceivedRequest(head: head, content: content)
-            action = port.decide(&received, isSecure: context.origin?.isSecure == true, self)
-            request = received
-        } else if head.method == .CONNECT || head.uri == "*" {
-            // These requests do not identify a resource (RFC 9112, sections 3.2.3 and 3.2.4).
-            request = ReceivedRequest(head: head, content: HTTPRequest(method: head.method.rawValue, path: ""))
-            action = .respond(head.method == .OPTIONS ? HTTPResponse(200) : .notFound)
-        } else {
+        guard let (received, action) = port.decide(head, isSecure: context.origin?.isSecure == true, self) else {
             return reject(.invalidRequest(400))
         }
+        request = received
         // After CONNECT or an Upgrade header, the decoder treats the rest of the input as another protocol and buffers it.
         isLastRequest = !head.isKeepAlive || head.method == .CONNECT || head.headers.contains(name: "upgrade")
         state = .reading(action)
+        responseKind = if case .exchange = action { .exchange } else { .call }
         if head.version.minor > 0, head.headers["expect"].contains(where: { $0.lowercased() == "100-continue" }) {
             handleExpectation(action, context)
         }
@@ -342,6 +335,9 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         let (channel, pipeline) = (context.channel, context.pipeline.syncOperations)
         context.write(wrapOutboundOut(.head(upgrade.response)), promise: nil)
         self.context = nil
+        // The exchange keeps header fields.
+        let byteCount = exchange(&headByteCount, with: 0)
+        channel.closeFuture.whenComplete { [table] _ in table.releaseBuffer(byteCount: byteCount) }
         pipeline.removeHandler(self, promise: nil)
         do {
             try upgrade.addHandlers(to: pipeline, id: id, table: table, settings: settings)
@@ -361,11 +357,14 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     // MARK: Exchanges
 
     private func send(_ part: HTTPExchange.Part) {
-        guard let context, case .exchanging(var exchange) = state else { return }
+        guard case .exchanging = state, case let fits = table.admitResponse(.exchange, byteCount: part.byteCount),
+            let context, case .exchanging(var exchange) = state
+        else { return }
         switch part {
         case .response(let response):
             state = .responding
             finish(response)
+        case _ where !fits: context.close(promise: nil)
         case .chunk(let bytes, let fields):
             if !exchange.hasBegun {
                 if request?.isHTTP10 == true { isLastRequest = true }
@@ -436,7 +435,8 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     }
 
     private func write(_ response: HTTPResponse, _ context: ChannelHandlerContext) {
-        let response = request?.compressed(response) ?? response
+        var response = request?.compressed(response) ?? response
+        if !table.admitResponse(responseKind, byteCount: response.body.count) { response = .tooManyRequests }
         context.write(
             wrapOutboundOut(.head(HTTPResponseHead(response, to: request, closes: isLastRequest))), promise: nil)
         if !response.body.isEmpty, request?.head.method != .HEAD { write(response.body, context) }
@@ -466,7 +466,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     }
 
     private func updateResponse(_ context: ChannelHandlerContext) {
-        if let id { table.updateResponse(id, of: context.channel) }
+        if let id { table.updateResponse(responseKind, id, of: context.channel) }
     }
 
     /// Closes the connection after the client has received the response, which the socket has accepted.

@@ -13,28 +13,33 @@ final class HTTPConnectionTable: Sendable {
         fileprivate let number: UInt64
     }
 
+    /// Selects the budget of a response.
+    enum ResponseKind {
+        /// A response such as the metrics. A new one always replaces older ones.
+        case call
+        case exchange
+    }
+
+    /// Maximum total size of the unread responses to calls, in bytes.
+    private static let maxUnreadCallByteCount = 16 << 20
+
     private struct State {
         /// Nil until the connection is registered with the event loop.
         var channels: [ID: (any Channel)?] = [:]
         /// The connections that wait for a request, or for a client to read its response.
         var waiting = ArrivalOrder<ID>()
-        /// The connections that hold a long response, and its size in bytes.
-        var unread = ArrivalOrder<ID>()
-        var unreadByteCounts: [ID: Int] = [:]
-        var unreadByteCount = 0
+        var unread: [ResponseKind: UnreadResponses]
         var nextNumber: UInt64 = 0
         var bufferedByteCount = 0
 
         mutating func forgetResponse(of id: ID) {
-            guard let byteCount = unreadByteCounts.removeValue(forKey: id) else { return }
-            unread.remove(number: id.number)
-            unreadByteCount -= byteCount
+            unread[.call]?.remove(id)
+            unread[.exchange]?.remove(id)
         }
     }
 
-    private let state = Mutex(State())
+    private let state: Mutex<State>
     private let maxCount: Int
-    private let maxUnreadByteCount: Int
     private let maxBufferedByteCount: Int
     /// Memory in bytes that each connection may use even above the limit, so that ordinary requests continue. For all connections,
     /// it is an eighth of the limit.
@@ -42,7 +47,12 @@ final class HTTPConnectionTable: Sendable {
 
     init(_ settings: HTTPServerSettings) {
         maxCount = settings.maxConnectionCount
-        maxUnreadByteCount = settings.maxUnreadByteCount
+        let calls = UnreadResponses(maxByteCount: Self.maxUnreadCallByteCount) { _ in .zero }
+        // As with gRPC, a client has a further second for each megabyte.
+        let exchanges = UnreadResponses(maxByteCount: settings.maxUnreadByteCount) {
+            .milliseconds(settings.readTimeoutMilliseconds) + .microseconds(Int64($0))
+        }
+        state = Mutex(State(unread: [.call: calls, .exchange: exchanges]))
         maxBufferedByteCount = settings.maxBufferedByteCount
         guaranteedByteCount = maxBufferedByteCount / 8 / max(1, maxCount)
     }
@@ -104,23 +114,24 @@ final class HTTPConnectionTable: Sendable {
 
     // MARK: Responses
 
-    /// Notes whether a connection holds a long response that its client has not read yet. Above the limit, the connections with the
-    /// oldest ones are closed.
-    func updateResponse(_ id: ID, of channel: any Channel) {
-        let closed = state.withLock { state -> [any Channel] in
-            state.forgetResponse(of: id)
-            guard !channel.isWritable, state.channels[id] != nil else { return [] }
-            state.unread.append(id, number: id.number)
-            state.unreadByteCounts[id] = channel.unsentOutputByteCount
-            state.unreadByteCount += channel.unsentOutputByteCount
-            var closed: [any Channel] = []
-            while state.unreadByteCount > maxUnreadByteCount, let oldest = state.unread.oldest, oldest != id {
-                state.forgetResponse(of: oldest)
-                if case let channel?? = state.channels[oldest] { closed.append(channel) }
-            }
-            return closed
+    /// Returns whether there is memory for a response, after closing connections that should have read theirs by now.
+    func admitResponse(_ kind: ResponseKind, byteCount: Int) -> Bool {
+        guard byteCount > UnreadResponses.longByteCount else { return true }
+        let (overdue, fits) = state.withLock { state in
+            let ids = state.unread[kind]?.makeRoom(for: byteCount, now: .now()) ?? []
+            return (ids.compactMap { state.channels[$0] ?? nil }, state.unread[kind]?.fits(byteCount) == true)
         }
-        for channel in closed { channel.close(promise: nil) }
+        for channel in overdue { channel.close(promise: nil) }
+        return fits
+    }
+
+    /// Notes whether a connection holds a long response that its client has not read yet.
+    func updateResponse(_ kind: ResponseKind, _ id: ID, of channel: any Channel) {
+        state.withLock { state in
+            state.forgetResponse(of: id)
+            guard !channel.isWritable, state.channels[id] != nil else { return }
+            state.unread[kind]?.insert(id, byteCount: channel.unsentOutputByteCount, now: .now())
+        }
     }
 
     // MARK: Requests

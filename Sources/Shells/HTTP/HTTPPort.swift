@@ -34,8 +34,23 @@ package struct HTTPPort: Sendable {
         }
     }
 
+    /// Returns a request and how to handle it; nil if its target is malformed.
+    func decide(_ head: HTTPRequestHead, isSecure: Bool, _ connection: HTTPConnection) -> (ReceivedRequest, HTTPAction)?
+    {
+        let fields = head.headers.map { HTTPField($0.name, $0.value) }
+        if let content = HTTPRequest(method: head.method.rawValue, target: head.uri, fields: fields) {
+            var request = ReceivedRequest(head: head, content: content)
+            let action = decide(&request, isSecure: isSecure, connection)
+            return (request, action)
+        }
+        // These requests do not identify a resource (RFC 9112, sections 3.2.3 and 3.2.4).
+        guard head.method == .CONNECT || head.uri == "*" else { return nil }
+        let request = ReceivedRequest(head: head, content: HTTPRequest(method: head.method.rawValue, path: ""))
+        return (request, .respond(head.method == .OPTIONS ? HTTPResponse(200) : .notFound))
+    }
+
     /// Returns how to handle a request under the port's access rules, and records the origin that may read its response.
-    func decide(_ request: inout ReceivedRequest, isSecure: Bool, _ connection: HTTPConnection) -> HTTPAction {
+    private func decide(_ request: inout ReceivedRequest, isSecure: Bool, _ connection: HTTPConnection) -> HTTPAction {
         let content = request.content
         let upgrade = webSockets.flatMap { WebSocketUpgrade(content, port: $0) }.map(HTTPAction.upgrade)
         guard let access else { return upgrade ?? action(content, connection) }

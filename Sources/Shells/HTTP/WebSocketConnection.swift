@@ -169,8 +169,11 @@ final class WebSocketConnection: ChannelInboundHandler {
     }
 
     private func send(_ part: HTTPExchange.Part) {
-        guard let context, case .exchanging = state else { return }
+        guard case .exchanging = state, case let fits = table.admitResponse(.exchange, byteCount: part.byteCount),
+            let context, case .exchanging = state
+        else { return }
         switch part {
+        case _ where !fits: close(context)
         case .response(let response): end(response.body, context)
         case .end(let bytes): end(bytes, context)
         case .chunk(let bytes, _):
@@ -190,7 +193,7 @@ final class WebSocketConnection: ChannelInboundHandler {
     private func write(_ line: Bytes, _ context: ChannelHandlerContext) {
         let text = line.last == UInt8(ascii: "\n") ? line.dropLast() : line[...]
         if !text.isEmpty { write(.text, context.channel.allocator.buffer(bytes: text), context) }
-        table.updateResponse(id, of: context.channel)
+        table.updateResponse(.exchange, id, of: context.channel)
     }
 
     @discardableResult
@@ -217,7 +220,7 @@ final class WebSocketConnection: ChannelInboundHandler {
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
-        table.updateResponse(id, of: context.channel)
+        table.updateResponse(.exchange, id, of: context.channel)
         if isBlocked { reportAccepted(context) }
         context.fireChannelWritabilityChanged()
     }

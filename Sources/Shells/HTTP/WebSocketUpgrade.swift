@@ -58,7 +58,8 @@ package struct WebSocketUpgrade {
         let input = WebSocketInput(table: table, timeout: .milliseconds(settings.requestTimeoutMilliseconds))
         try pipeline.addHandlers([
             input, WebSocketFrameEncoder(),
-            ByteToMessageHandler(WebSocketFrameDecoder(maxFrameSize: maxMessageByteCount)),
+            ByteToMessageHandler(
+                CompactingFrameDecoder(decoder: WebSocketFrameDecoder(maxFrameSize: maxMessageByteCount))),
             WebSocketProtocolErrorHandler(), WebSocketFragmentCopier(),
             NIOWebSocketFrameAggregator(
                 minNonFinalFragmentSize: 0, maxAccumulatedFrameCount: Self.maxFrameCount,

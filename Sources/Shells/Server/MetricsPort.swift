@@ -16,9 +16,10 @@ struct MetricsPort {
         if configuration.metricsListenURLs.isEmpty { return nil }
         let budget = try DescriptorBudget(.probes)
         acceptor = try Acceptor(name: "probes", settings: configuration.acceptor, budget: budget)
-        http = HTTPServer(settings: HTTPServerSettings.probes.limited(by: budget), on: acceptor.poller)
+        let settings = HTTPServerSettings.probes.limited(by: budget)
+        http = HTTPServer(settings: settings, on: acceptor.poller)
         // As in etcd, host names and origins are not checked.
-        let probes = http.sink(.monitoring(MonitoringRoutes.probes, mailbox: mailbox))
+        let probes = http.sink(.monitoring(MonitoringRoutes.probes, settings: settings, mailbox: mailbox))
         do {
             _ = try acceptor.listen(
                 on: configuration.metricsListenURLs, PortServices(http: probes), tls: tls)
@@ -43,7 +44,6 @@ extension HTTPServerSettings {
     static var probes: HTTPServerSettings {
         var settings = HTTPServerSettings()
         settings.maxBufferedByteCount = 64 << 20
-        settings.maxUnreadByteCount = 16 << 20
         return settings
     }
 }

@@ -151,7 +151,8 @@ extension Server {
         access.reportRejection = { host in
             log.warning("rejecting HTTP request to prevent DNS rebinding attacks", metadata: ["host": "\(host)"])
         }
-        let monitoring = HTTPPort.monitoring(MonitoringRoutes.all, access: access, mailbox: mailbox)
+        let monitoring = HTTPPort.monitoring(
+            MonitoringRoutes.all, access: access, settings: configuration.clientHTTP, mailbox: mailbox)
         let api = GatewayPort(gateway: configuration.gateway) { mailbox.put(.gateway($0)) }
             .port(access: access, others: monitoring)
         let everything = http.sink(configuration.servesGateway ? api : monitoring)

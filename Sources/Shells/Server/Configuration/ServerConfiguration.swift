@@ -110,13 +110,13 @@ public struct ServerConfiguration: Sendable {
         return settings
     }
 
-    /// Settings of the HTTP server for clients. Its requests and its unread responses may each use half as much memory as those of gRPC.
+    /// Settings of the HTTP server for clients. Its requests may use half as much memory as those of gRPC, and its responses as much.
     var clientHTTP: HTTPServerSettings {
         var settings = HTTPServerSettings()
         let leastByteCount = max(HTTPServerSettings.probes.maxBufferedByteCount, 2 * gateway.maxBodyByteCount)
         settings.maxBufferedByteCount = min(
             settings.maxBufferedByteCount, max(grpc.maxRequestByteCount / 2, leastByteCount))
-        settings.maxUnreadByteCount = grpc.maxUnreadByteCount / 2
+        settings.maxUnreadByteCount = grpc.maxUnreadByteCount
         return settings
     }
 
