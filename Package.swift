@@ -128,7 +128,7 @@ let package = Package(
         .systemLibrary(name: "CYAML", path: "Sources/Shells/CYAML", providers: [.apt(["libyaml-dev"])]),
         .target(name: "CChecksums", path: "Sources/Base/CChecksums"),
         .target(
-            name: "CPlatform", path: "Sources/Shells/CPlatform",
+            name: "CPlatform", dependencies: ["COpenSSL"], path: "Sources/Shells/CPlatform",
             linkerSettings: [.linkedLibrary("resolv"), .linkedLibrary("crypt")]),
         .target(
             name: "CGRPCShim", dependencies: ["CGRPC"], path: "Sources/Shells/CGRPCShim",
@@ -412,7 +412,7 @@ let package = Package(
                 "Apply", "Checksums", "Environment", "EtcdMessages", "MVCC", "Membership", "Node", "Primitives", "Raft",
                 "SimulatedPlatform", "Store", "WriteAheadLog",
             ]),
-        tests(of: "Platform", ["Environment", "Primitives"]),
+        tests(of: "Platform", ["COpenSSL", "Environment", "Primitives"]),
         tests(of: "HTTP2Filter", ["AllocationCounting", "Primitives"]),
         tests(of: "X509", ["COpenSSL", "Primitives"]),
         tests(of: "Certificates", ["Environment", "Primitives", "SimulatedPlatform", "X509"]),
