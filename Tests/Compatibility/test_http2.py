@@ -287,7 +287,7 @@ def test_long_name_of_a_method(connect: Connect) -> None:
     """Unlike etcd, Martlet quotes only its start."""
     with connect(PLAIN) as client:
         stream = client.finish(client.open(headers(client.grpc_fields("KV/" + "x" * 10_000)), message(b""), ends=True))
-        assert stream.grpc_status == (12, f"unknown method {'x' * 256} for service etcdserverpb.KV")
+        assert stream.grpc_status == (12, f"unknown method {'x' * 4096} for service etcdserverpb.KV")
 
 
 def test_error_text_is_encoded(connect: Connect) -> None:

@@ -12,7 +12,7 @@ struct ServiceNames {
     }
 
     /// Maximum length in bytes of an unknown name in an error.
-    private static let maxQuotedByteCount = 256
+    private static let maxQuotedByteCount = 4096
 
     /// Returns the error for a path that is not registered.
     func error(forPath path: Bytes) -> EtcdError {
