@@ -171,6 +171,26 @@ import Testing
         a.stop()
     }
 
+    @Test func aPeerThatReadsSlowlyKeepsItsStream() throws {
+        let a = try TestPeer(0xA1) { $0.heartbeatMilliseconds = 1000 }
+        a.transport.setPeers([Peer(id: MemberID(0xA2), peerURLs: [Bytes(text: "http://127.0.0.1:1")])], removed: [])
+        let raw = RawConnection(port: a.port, receiveBufferByteCount: 4096)
+        raw.request("GET", "/raft/stream/msgapp/a2")
+        #expect(a.wait { a.record.lines("established TCP streaming connection with remote peer") == 1 })
+        var message = RaftMessage()
+        (message.type, message.from, message.to) = (.app, 0xA1, 0xA2)
+        var entry = RaftEntry()
+        entry.data = Bytes(repeating: 1, count: 10 << 20)
+        message.entries = [entry]
+        a.transport.send([message])
+        for _ in 0..<100 {
+            #expect(raw.skipData())
+            usleep(50_000)
+        }
+        #expect(a.record.lines("lost TCP streaming connection with remote peer") == 0)
+        a.stop()
+    }
+
     /// If the node does not process its messages, the sender must wait, so that the memory is not exhausted.
     @Test func unprocessedMessagesAreLimited() throws {
         let a = try TestPeer(0xA1)

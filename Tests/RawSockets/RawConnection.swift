@@ -138,6 +138,12 @@ package final class RawConnection {
         unread.isEmpty && readMore(milliseconds) == nil
     }
 
+    /// Discards the data that has arrived, after waiting for some. Returns false if there is none.
+    package func skipData() -> Bool {
+        defer { unread = [] }
+        return readMore(10_000) == true
+    }
+
     /// Returns true for new data, false for the end of the connection, and nil after the timeout.
     private func readMore(_ milliseconds: Int32) -> Bool? {
         var poller = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)

@@ -48,6 +48,9 @@ final class ConnectionChannel: BaseChannel, @unchecked Sendable {
 
     override var unsentByteCount: Int { queuedByteCount + connection.unsentByteCount }
 
+    /// Size in bytes of the output that the other side has not acknowledged.
+    var undeliveredByteCount: Int { queuedByteCount + connection.undeliveredByteCount }
+
     // MARK: Turns
 
     private func schedule() {

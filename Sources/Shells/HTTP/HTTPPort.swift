@@ -118,6 +118,11 @@ package final class HTTPResponseStream {
     /// Whether the unsent data is below its limit.
     package var isWritable: Bool { channel.isWritable }
 
+    /// Size in bytes of the data that the client has not acknowledged.
+    package var undeliveredByteCount: Int {
+        (channel as? ConnectionChannel)?.undeliveredByteCount ?? channel.unsentOutputByteCount
+    }
+
     /// Appends a chunk to the unsent data. `flush` sends it.
     package func write(_ chunk: [UInt8]) {
         let buffer = channel.allocator.buffer(bytes: chunk)

@@ -20,6 +20,8 @@ final class StreamWriter: HTTPBodyWriter {
     private var heartbeat: Scheduled<Void>?
     /// Number of heartbeat intervals since the socket last accepted data.
     private var stalledHeartbeatCount = 0
+    /// Size in bytes of the undelivered data at the last heartbeat that could not be sent.
+    private var stalledByteCount = 0
 
     /// Maximum number of heartbeat intervals without accepted data: 5 s, etcd's write timeout.
     private static let maxStalledHeartbeatCount = 3
@@ -132,7 +134,10 @@ final class StreamWriter: HTTPBodyWriter {
         guard let stream else { return }
         scheduleHeartbeat()
         guard stream.isWritable else {
-            stalledHeartbeatCount += 1
+            // A slow link can need many intervals for one message.
+            let byteCount = stream.undeliveredByteCount
+            stalledHeartbeatCount = byteCount < stalledByteCount ? 1 : stalledHeartbeatCount + 1
+            stalledByteCount = byteCount
             // The peer accepts no data. Closing the connection frees its memory and lets the peer open a new one.
             if stalledHeartbeatCount >= Self.maxStalledHeartbeatCount { stream.close() }
             return
