@@ -13,15 +13,20 @@ final class HTTP2Connection: ChannelDuplexHandler {
     /// Maximum number of concurrent streams of a client, which is the default of Go. A change of the settings visits all of them.
     private static let maxStreamCount: UInt32 = 250
 
+    /// The time for which a connection must have waited before a stream other than the first replaces it. Streams are so cheap that
+    /// they could replace a new connection before its request is read.
+    private static let leastWait = TimeAmount.seconds(1)
+
     private let id: HTTPConnectionTable.ID
     private let table: HTTPConnectionTable
     private let settings: HTTPServerSettings
     private let isFiltered: Bool
-    private let makeHandler: () -> HTTPConnection
+    private let makeHandler: (HTTPConnectionTable.ID?) -> HTTPConnection
     private var context: ChannelHandlerContext?
     private var streams: [Int32: HTTP2Stream] = [:]
     /// The input that waits for the connection's next turn; nil if there is none.
     private var input: ByteBuffer?
+    private var hasHadStream = false
     private var isReadPending = false
     private var isProcessing = false
     private var isDraining = false
@@ -35,10 +40,10 @@ final class HTTP2Connection: ChannelDuplexHandler {
 
     /// - Parameters:
     ///   - isFiltered: Whether the client is `HTTP2Filter`.
-    ///   - makeHandler: Returns the handler of a new stream.
+    ///   - makeHandler: Returns the handler of a new stream, given its slot.
     init(
         id: HTTPConnectionTable.ID, table: HTTPConnectionTable, settings: HTTPServerSettings, isFiltered: Bool,
-        makeHandler: @escaping () -> HTTPConnection
+        makeHandler: @escaping (HTTPConnectionTable.ID?) -> HTTPConnection
     ) {
         self.id = id
         self.table = table
@@ -66,9 +71,9 @@ final class HTTP2Connection: ChannelDuplexHandler {
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if event as? ChannelEvent == .inputClosed { return context.close(promise: nil) }
-        guard event is HTTPConnection.Drain, !exchange(&isDraining, with: true) else { return }
-        // The filter announces the shutdown itself, and can still forward requests.
-        if !isFiltered { session.beginShutdown() }
+        // The filter announces the shutdown itself, and can still forward requests until it closes the connection.
+        guard event is HTTPConnection.Drain, !isFiltered, !exchange(&isDraining, with: true) else { return }
+        session.beginShutdown()
         process()
     }
 
@@ -136,7 +141,8 @@ final class HTTP2Connection: ChannelDuplexHandler {
             let stream = HTTP2Stream(number, of: self, context)
             streams[number] = stream
             table.setWaiting(id, false)
-            try? stream.activate { try $0.addHandler(makeHandler()) }
+            let slot = table.reserve(replacingAfter: exchange(&hasHadStream, with: true) ? Self.leastWait : .zero)
+            try? stream.activate { try $0.addHandler(makeHandler(slot)) }
             stream.receive(fields)
         case .data(let bytes): streams[number]?.receive(.body(bytes))
         case .end: streams[number]?.receive(.end(nil))

@@ -29,8 +29,13 @@ final class HTTP2Session {
         case failed
     }
 
-    /// Size in bytes of the decoded header fields after which a turn is over. A few bytes of input can refer to long fields.
-    private static let turnByteCount = 4096
+    /// The cost after which a turn is over. A byte of a decoded header field costs 1, because little input can refer to long fields.
+    private static let turnCost = 4096
+    private static let frameCost = 64
+    /// Size in bytes of the input between two checks of the cost. libnghttp2 cannot pause after most frames.
+    private static let sliceByteCount = 1024
+    /// Maximum number of fields of a request, as with HTTP/1.
+    private static let maxFieldCount = 256
 
     /// Copies a part of a stream's response body, and returns its length and whether the body ends with it.
     typealias BodySource = (_ stream: Int32, _ target: UnsafeMutableRawBufferPointer) -> (count: Int, isEnd: Bool)
@@ -43,9 +48,10 @@ final class HTTP2Session {
     /// The fields of the current header block, and their size in bytes.
     private var fields: [Field] = []
     private var headerByteCount = 0
-    /// Size in bytes of the fields of the current turn.
-    private var decodedByteCount = 0
-    private var isTurnOver: Bool { decodedByteCount >= Self.turnByteCount }
+    private var fitsLimits: Bool { headerByteCount <= maxHeaderByteCount && fields.count <= Self.maxFieldCount }
+    /// The cost of the current turn.
+    private var cost = 0
+    private var isTurnOver: Bool { cost >= Self.turnCost }
 
     /// - Parameter maxStreamCount: Nil if the client is `HTTP2Filter`, which has its own limits.
     init(maxHeaderByteCount: Int, maxStreamCount: UInt32?, readBody: @escaping BodySource) {
@@ -93,12 +99,15 @@ final class HTTP2Session {
 
     /// Processes the input of one turn, and removes it.
     func receive(_ bytes: inout ByteBuffer) -> Progress {
-        decodedByteCount = 0
-        let count = unsafe bytes.withUnsafeReadableBytes {
-            unsafe nghttp2_session_mem_recv(session, $0.baseAddress?.assumingMemoryBound(to: UInt8.self), $0.count)
-        }
-        guard count >= 0 else { return .failed }
-        bytes.moveReaderIndex(forwardBy: count)
+        cost = 0
+        repeat {
+            let count = unsafe bytes.withUnsafeReadableBytes {
+                unsafe nghttp2_session_mem_recv(
+                    session, $0.baseAddress?.assumingMemoryBound(to: UInt8.self), min($0.count, Self.sliceByteCount))
+            }
+            guard count >= 0 else { return .failed }
+            bytes.moveReaderIndex(forwardBy: count)
+        } while bytes.readableBytes > 0 && !isTurnOver
         return isTurnOver ? .paused : .consumed
     }
 
@@ -108,6 +117,10 @@ final class HTTP2Session {
     }
 
     private static func setCallbacks(_ callbacks: OpaquePointer?) {
+        unsafe nghttp2_session_callbacks_set_on_begin_frame_callback(callbacks) { _, _, context in
+            unsafe HTTP2Session.from(context).cost += HTTP2Session.frameCost
+            return 0
+        }
         unsafe nghttp2_session_callbacks_set_on_begin_headers_callback(callbacks) { _, _, context in
             let owner = unsafe HTTP2Session.from(context)
             (owner.fields, owner.headerByteCount) = ([], 0)
@@ -141,8 +154,8 @@ final class HTTP2Session {
         // Each field counts with 32 bytes more (RFC 9113, section 6.5.2).
         let byteCount = name.count + value.count + 32
         headerByteCount += byteCount
-        decodedByteCount += byteCount
-        if headerByteCount <= maxHeaderByteCount { unsafe fields.append((Bytes(name), Bytes(value))) }
+        cost += byteCount
+        if fitsLimits { unsafe fields.append((Bytes(name), Bytes(value))) }
     }
 
     private func received(_ frame: UnsafePointer<nghttp2_frame>) {
@@ -150,7 +163,7 @@ final class HTTP2Session {
         let kind = FrameHeader.Kind(rawValue: header.type)
         guard kind == .headers || kind == .data else { return }
         if kind == .headers, unsafe frame.pointee.headers.cat == NGHTTP2_HCAT_REQUEST {
-            events.append((header.stream_id, .request(headerByteCount <= maxHeaderByteCount ? fields : nil)))
+            events.append((header.stream_id, .request(fitsLimits ? fields : nil)))
         }
         fields = []
         if FrameHeader.Flags(rawValue: header.flags).contains(.endStream) { events.append((header.stream_id, .end)) }

@@ -27,7 +27,7 @@ final class HTTPConnectionTable: Sendable {
         /// Nil until the connection is registered with the event loop.
         var channels: [ID: (any Channel)?] = [:]
         /// The connections that wait for a request, or for a client to read its response.
-        var waiting = ArrivalOrder<ID>()
+        var waiting = ArrivalOrder<(id: ID, start: NIODeadline)>()
         var unread: [ResponseKind: UnreadResponses]
         var nextNumber: UInt64 = 0
         var bufferedByteCount = 0
@@ -60,11 +60,15 @@ final class HTTPConnectionTable: Sendable {
     // MARK: Connections
 
     /// Reserves a slot for a new connection. Returns nil if the limit is reached. Called on the server's event loop.
-    func reserve() -> ID? {
+    ///
+    /// - Parameter leastWait: The time for which a connection must have waited to be replaced.
+    func reserve(replacingAfter leastWait: TimeAmount = .zero) -> ID? {
         let replaced = state.withLock { state -> (any Channel)? in
-            guard state.channels.count >= maxCount, let oldest = state.waiting.oldest else { return nil }
-            state.waiting.remove(number: oldest.number)
-            return state.channels.removeValue(forKey: oldest) ?? nil
+            guard state.channels.count >= maxCount, let oldest = state.waiting.oldest,
+                oldest.start + leastWait <= .now()
+            else { return nil }
+            state.waiting.remove(number: oldest.id.number)
+            return state.channels.removeValue(forKey: oldest.id) ?? nil
         }
         replaced?.close(promise: nil)
         return state.withLock { state in
@@ -87,7 +91,7 @@ final class HTTPConnectionTable: Sendable {
         state.withLock { state in
             state.forgetResponse(of: id)
             if isWaiting, state.channels[id] != nil {
-                state.waiting.append(id, number: id.number)
+                state.waiting.append((id, .now()), number: id.number)
             } else {
                 state.waiting.remove(number: id.number)
             }

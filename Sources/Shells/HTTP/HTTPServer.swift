@@ -93,7 +93,7 @@ package final class HTTPServer: Sendable {
         try pipeline.addHandler(
             HTTP2Connection(id: id, table: table, settings: settings, isFiltered: speaking == .filteredHTTP2) {
                 [self] in
-                makeConnection(port)
+                makeConnection($0, port)
             })
     }
 
@@ -110,12 +110,12 @@ package final class HTTPServer: Sendable {
         try pipeline.addHandlers([
             InputChunker(chunkByteCount: settings.inputChunkByteCount), LineEndConverter(), HTTPResponseEncoder(),
             decoder,
-            HTTPServerPipelineHandler(), makeConnection(port),
+            HTTPServerPipelineHandler(), makeConnection(table.reserve(), port),
         ])
     }
 
-    private func makeConnection(_ port: HTTPPort) -> HTTPConnection {
-        HTTPConnection(id: table.reserve(), table: table, settings: settings, port: port)
+    private func makeConnection(_ id: HTTPConnectionTable.ID?, _ port: HTTPPort) -> HTTPConnection {
+        HTTPConnection(id: id, table: table, settings: settings, port: port)
     }
 
     // MARK: Shutdown

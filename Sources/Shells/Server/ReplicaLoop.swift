@@ -193,7 +193,11 @@ final class ReplicaLoop {
         frontEnds.beginDrain()
         http.beginDrain()
         defer { frontEnds.stop(replica) }
-        turn { frontEnds.isDrained && http.isDrained }
+        turn {
+            // Streams that were on their way can still arrive.
+            replica.services.endStreams()
+            return frontEnds.isDrained && http.isDrained
+        }
         // A stopped node cannot process calls or commit.
         if node.isStopped { return }
         let freezeCount = node.backend.freeze()

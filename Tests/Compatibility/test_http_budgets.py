@@ -1,0 +1,214 @@
+"""Tests the budgets of plain HTTP: slots, turns and memory (docs/internals/grpc.md). etcd has no such limits."""
+import contextlib
+import itertools
+import socket
+import struct
+import time
+from pathlib import Path
+
+import pytest
+
+from support.capacity import FEW_DESCRIPTORS, OPENINGS, PATIENCE, WITH_FEW_DESCRIPTORS, WITH_LITTLE_MEMORY, PlainServer, failure, idle_connections
+from support.certificates import openssl
+from support.checks import check
+from support.http2 import DATA, END_HEADERS, END_STREAM, HEADERS, PING, PREFACE, RST_STREAM, SETTINGS, WINDOW_UPDATE, field, frame, headers
+from support.http2_client import HTTP2Client
+from support.http_client import HTTPClient
+from support.ports import Certificates, SecureServer
+from support.servers import wait_until
+
+
+def test_idle_http2_connections_to_the_metrics_port() -> None:
+    with PlainServer(WITH_FEW_DESCRIPTORS) as server, idle_connections(server, server.ports["metrics"], FEW_DESCRIPTORS, OPENINGS["gRPC"]):
+        problem = failure(server.ports["metrics"], "/livez")
+        check("a probe replaces an idle connection with HTTP/2", not problem, problem)
+
+
+def test_unread_metrics() -> None:
+    """Each response has more than 100 kB, and the clients grant no window."""
+    with PlainServer() as server, contextlib.ExitStack() as stack:
+        for _ in range(20):
+            client = stack.enter_context(HTTP2Client(server.ports["metrics"], window=0))
+            streams = [client.start_request("GET", "/metrics") for _ in range(250)]
+        problem = failure(server.ports["metrics"], "/livez")
+        check("a probe succeeds beside 5,000 requests for the metrics", not problem, problem)
+        assert client.wait(lambda: all(stream.blocks or stream.is_closed for stream in streams)), client
+        is_served = wait_until(lambda: not failure(server.ports["metrics"], "/metrics"))
+        megabytes = server.memory("RssAnon") >> 20
+        check("the metrics are served again, and the server needs at most 128 MB", is_served and megabytes <= 128, f"{megabytes} MB")
+
+
+def test_partly_read_metrics() -> None:
+    with PlainServer() as server, contextlib.ExitStack() as stack:
+        with HTTPClient(server.ports["metrics"], PATIENCE) as client:
+            window = len(client.request("GET", "/metrics")[2]) - 20_000
+        for _ in range(15):
+            connection = stack.enter_context(socket.create_connection(("127.0.0.1", int(server.ports["metrics"].split(":")[1])), PATIENCE))
+            connection.sendall(PREFACE + frame(SETTINGS, 0, 0, struct.pack(">HI", 4, window)) + frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", 1 << 30)))
+            connection.sendall(b"".join(frame(HEADERS, END_HEADERS | END_STREAM, 2 * number + 1, headers({":method": "GET", ":path": "/metrics"})) for number in range(60)))
+            assert len(connection.makefile("rb").read(60 * window)) == 60 * window
+        megabytes = server.memory("RssAnon") >> 20
+        check("the last 20 kB of 900 responses need at most 80 MB", megabytes <= 80, f"{megabytes} MB")
+
+
+def test_requests_for_metrics_leave_slots_for_probes() -> None:
+    with PlainServer(WITH_FEW_DESCRIPTORS) as server, HTTP2Client(server.ports["metrics"]) as client:
+        streams = [client.new_stream() for _ in range(40)]
+        client.send(b"".join(frame(HEADERS, END_HEADERS | END_STREAM, stream.number, headers({":method": "HEAD", ":path": "/metrics"})) for stream in streams))
+        statuses = [client.finish(stream).status for stream in streams]
+        check("of 40 requests for the metrics, not all wait in the 48 slots", set(statuses) == {200, 503}, statuses)
+
+
+def test_long_header_fields_take_turns() -> None:
+    """Each request has 15 references to a value of 3,900 bytes, so that 40 kB of input contain 53 MB."""
+    block = headers({":method": "GET", ":path": "/livez"})
+    value = b"\x40\x01a\x7f\xbd\x1d" + b"\xff" * 3900
+    frames = [frame(HEADERS, END_HEADERS, number, block + value * (number == 1) + b"\xbe" * 15) + frame(RST_STREAM, 0, number, bytes(4)) for number in range(1, 1800, 2)]
+    with PlainServer() as server, HTTP2Client(server.ports["metrics"]) as hostile, HTTP2Client(server.ports["metrics"]) as client:
+        hostile.numbers = itertools.count(1801, 2)
+        hostile.send(b"".join(frames))
+        last, count = hostile.start_request("GET", "/livez"), 0
+        while not hostile.wait(lambda: last.is_closed, 0.001) and not hostile.is_closed and client.request("GET", "/livez").status == 200:
+            count += 1
+        check("at least 20 probes succeed one after another beside 900 such requests", count >= 20 and last.status == 200, (count, last))
+
+
+@pytest.mark.parametrize("kind", ["messages", "header fields"])
+def test_memory_of_websockets(kind: str) -> None:
+    """Each long message is followed by the start of a frame."""
+    message = b'{"create_request":{"key":"aw=="}}'.ljust(2_000_000 if kind == "messages" else 0)
+    cookie = "a" * 60_000 if kind == "header fields" else ""
+    with PlainServer(WITH_LITTLE_MEMORY) as server, contextlib.ExitStack() as stack:
+        for _ in range(150 if kind == "messages" else 3500):
+            connection = stack.enter_context(socket.create_connection(("127.0.0.1", int(server.endpoint.split(":")[1])), PATIENCE))
+            connection.sendall(("GET /v3/watch HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\n"
+                                f"Sec-WebSocket-Key: a\r\nCookie: token={cookie}\r\n\r\n").encode())
+            if b" 101 " in connection.recv(4096):
+                connection.sendall(b"\x81\xff" + struct.pack(">QI", len(message), 0) + message + b"\x81\xfe\x00")
+                assert b"created" in connection.recv(4096)
+        megabytes = server.memory("RssAnon") >> 20
+        check(f"{kind} of WebSocket connections need at most 160 MB of 512", megabytes <= 160, f"{megabytes} MB")
+
+
+def test_new_responses_do_not_replace_those_being_read(tmp_path: Path) -> None:
+    certificates = Certificates(str(tmp_path))
+    server = SecureServer(certificates)
+    server.command[:0] = WITH_LITTLE_MEMORY
+    with server, server.client() as other, HTTP2Client(server.endpoint, certificates.context("h2"), window=0) as client:
+        for number in range(20):
+            other.call("KV/Put", key=b"k%d" % number, value=bytes(1 << 20))
+        streams = []
+        for _ in range(7):
+            streams.append(client.start_request("POST", "/v3/kv/range", b'{"key":"aw==","range_end":"bA=="}'))
+            assert client.wait(lambda: streams[-1].blocks), client
+        assert client.ping()
+        states = [(stream.status, stream.is_closed) for stream in streams]
+        check("four responses of 28 MB fit into a quarter of 512 MiB, and further ones are refused", states == [(200, False)] * 4 + [(503, False)] * 3, states)
+
+
+def test_streams_do_not_replace_a_new_connection() -> None:
+    with PlainServer(WITH_FEW_DESCRIPTORS) as server, HTTP2Client(server.ports["metrics"]) as hostile, HTTP2Client(server.ports["metrics"]) as probe:
+        assert probe.ping()
+        hostile.send(b"".join(frame(HEADERS, END_HEADERS, hostile.new_stream().number, headers({":method": "GET", ":path": "/livez"})) for _ in range(200)))
+        assert hostile.ping()
+        stream = probe.request("GET", "/livez")
+        check("a new connection keeps its slot while 200 streams compete for 48", stream.blocks and stream.status == 200, probe)
+
+
+def test_unfinished_header_blocks() -> None:
+    opening = OPENINGS["gRPC"] + frame(HEADERS, 0, 1, field("a", "b", form=0x40) + bytes([0x80 | 62]) * 1920)
+    with PlainServer() as server, idle_connections(server, server.ports["metrics"], 900, opening):
+        problem = failure(server.ports["metrics"], "/livez")
+        megabytes = server.memory("RssAnon") >> 20
+        check("900 header blocks with 1,920 fields need at most 100 MB", megabytes <= 100 and not problem, f"{megabytes} MB {problem}")
+
+
+def test_connections_that_do_not_read() -> None:
+    """The responses to PING fill each socket, so that the server cannot send the reset of the last stream."""
+    block = headers({":method": "GET", ":scheme": "http", ":path": "/livez"})
+    with PlainServer(WITH_FEW_DESCRIPTORS) as server, contextlib.ExitStack() as stack:
+        for _ in range(FEW_DESCRIPTORS // 8):
+            connection = stack.enter_context(socket.socket())
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 2048)
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 256)
+            connection.connect(("127.0.0.1", int(server.ports["metrics"].split(":")[1])))
+            connection.settimeout(0.05)
+            with contextlib.suppress(OSError):
+                connection.sendall(OPENINGS["gRPC"] + frame(HEADERS, END_HEADERS, 1, block))
+                for number in range(3, 120, 2):
+                    connection.sendall(frame(PING, 0, 0, bytes(8)) * 450 + frame(RST_STREAM, 0, number - 2, bytes(4)) + frame(HEADERS, END_HEADERS, number, block))
+                    time.sleep(0.001)  # the library closes a connection with 1,000 unsent acknowledgements
+        problem = failure(server.ports["metrics"], "/livez")
+        check("a probe replaces a connection that does not read", not problem, problem)
+
+
+def test_probes_beside_watches_of_the_gateway(tmp_path: Path) -> None:
+    certificates = Certificates(str(tmp_path))
+    with SecureServer(certificates) as server, HTTP2Client(server.endpoint, certificates.context("h2")) as client:
+        streams = [client.start_request("POST", "/v3/watch", b'{"create_request":{"key":"aw=="}}') for _ in range(4200)]
+        assert client.wait(lambda: streams[-1].blocks or streams[-1].is_closed), client
+        problem = failure(server.plain, "/health")
+        check("a probe succeeds beside 4,200 watches of the gateway", not problem, problem)
+
+
+def test_signed_tokens_of_the_gateway_take_turns(tmp_path: Path) -> None:
+    """All requests end in one packet, and each signature takes more than a millisecond."""
+    certificates = Certificates(str(tmp_path))
+    openssl("ecparam", "-name", "secp521r1", "-genkey", "-noout", "-out", "tokens.key", cwd=str(tmp_path))
+    with SecureServer(certificates, ["--auth-token", f"jwt,priv-key={tmp_path}/tokens.key,sign-method=ES512"]) as server, \
+            HTTP2Client(server.endpoint, certificates.context("h2")) as client:
+        client.call("Auth/UserAdd", name=b"root", password=b"p")
+        client.call("Auth/UserGrantRole", user=b"root", role=b"root")
+        client.call("Auth/AuthEnable")
+        token = client.call("Auth/Authenticate", name=b"root", password=b"p").messages("Auth/Authenticate")[0]["token"].decode()
+        fields = {":method": "POST", ":path": "/v3/kv/range", **client.fields}
+        streams = [client.open(headers({**fields, "authorization": f"{token[:-20]}{number:04}{token[-16:]}"}), b'{"key":"aw=="}') for number in range(2000)]
+        client.send(b"".join(frame(DATA, END_STREAM, stream.number) for stream in streams))
+        assert client.finish(streams[0]).status == 401, client
+        count = 0
+        while not streams[-1].is_closed and client.call("Auth/AuthStatus").is_closed:
+            count += 1
+        check("at least 100 gRPC calls succeed one after another between 2,000 requests with forged tokens", count >= 100, count)
+
+
+@pytest.mark.parametrize("kind", ["unread ranges", "unread events", "header fields", "bodies"])
+def test_memory_of_the_gateway(kind: str, tmp_path: Path) -> None:
+    """Each kind would use more than 300 MB without a limit."""
+    certificates = Certificates(str(tmp_path))
+    server = SecureServer(certificates)
+    server.command[:0] = WITH_LITTLE_MEMORY
+    with server, server.client() as other, HTTP2Client(server.endpoint, certificates.context("h2"), window=0) as client:
+        other.call("KV/Put", key=b"k", value=bytes(1 << 20))
+        block = headers({":method": "POST", ":path": "/v3/kv/put", **client.fields})
+        for number in range(3000 if kind == "header fields" else 300):
+            if kind == "header fields":
+                client.open(block + field("a", "b" * 100, form=0x40) + bytes([0x80 | 62]) * 250)
+                if number % 100 == 0:  # otherwise, the filter closes the connection for its backlog
+                    stream = client.start_request("GET", "/version")
+                    assert client.wait(lambda: stream.blocks), client  # pylint: disable=cell-var-from-loop
+            elif kind == "bodies":
+                client.open(block, bytes(1 << 20))
+            else:
+                path, body = ("kv/range", b'{"key":"aw=="}') if kind == "unread ranges" else ("watch", b'{"create_request":{"key":"aw==","start_revision":1}}')
+                stream = client.start_request("POST", "/v3/" + path, body)
+                assert client.wait(lambda: stream.blocks or stream.is_closed), (number, client)  # pylint: disable=cell-var-from-loop
+        # This response follows the previous requests through the same threads.
+        last = client.start_request("GET", "/health")
+        assert client.wait(lambda: last.blocks or last.is_closed), client
+        megabytes = server.memory("RssAnon") >> 20
+        check(f"{kind} need at most 240 MB of 512, and probes succeed", megabytes <= 240 and last.status == 200, f"{megabytes} MB, {last}")
+
+
+@pytest.mark.parametrize("port", ["metrics", "client"])
+def test_ignored_frames_use_no_memory(port: str, tmp_path: Path) -> None:
+    """The response cannot be sent, and every read of the server ends within a frame."""
+    certificates = Certificates(str(tmp_path))
+    with SecureServer(certificates) as server, HTTP2Client(server.metrics if port == "metrics" else server.endpoint, certificates.context("h2"), window=0) as client:
+        stream = client.new_stream()
+        client.send(frame(HEADERS, END_HEADERS, stream.number, headers({":method": "GET", ":path": "/metrics", **client.fields, "expect": "100-continue"})))
+        frames = (frame(DATA, 0, stream.number, b"x") + frame(0x55, 0, 0, bytes(100))) * 10_000
+        client.send(frames[:5])
+        for _ in range(60):
+            client.send(frames[5:] + frames[:5])
+        megabytes = server.memory("RssAnon") >> 20
+        check(f"{port} port: 70 MB of short frames need at most 40 MB", megabytes <= 40, f"{megabytes} MB")
