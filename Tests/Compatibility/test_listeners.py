@@ -69,6 +69,36 @@ def test_flood_of_another_port(port: str, has_few_descriptors: bool) -> None:
             check(f"a new {kind} client is served beside {count:,} connections to the {port} port", not problem, problem)
 
 
+def handshake_records(kind: int, body: bytes) -> bytes:
+    message = bytes([kind]) + vector(body, 3)
+    return b"".join(b"\x16\x03\x03" + vector(message[start:start + 16_384]) for start in range(0, len(message), 16_384))
+
+
+def vector(content: bytes, width: int = 2) -> bytes:
+    return len(content).to_bytes(width, "big") + content
+
+
+@pytest.mark.parametrize(("kind", "length"), [("authorities", 16_000), ("responders", 10_000), ("authorities", 1000)])
+def test_memory_of_handshakes(kind: str, length: int, tmp_path: Path) -> None:
+    """OpenSSL needs 200 bytes for each empty name in a ClientHello. The shorter list is permitted, and padding makes its handshake long."""
+    extensions = {43: b"\x02\x03\x04", 10: vector(b"\0\x1d"), 13: vector(b"\4\3"), 51: vector(b"\0\x1d" + vector(os.urandom(32)))}
+    if kind == "authorities":
+        extensions[47] = vector(b"\0\2\x30\0" * length)
+    else:
+        extensions[5] = b"\1" + vector(b"\0\4\xa1\2\x30\0" * length) + vector(b"")
+    if length == 1000:
+        extensions[21] = bytes(20_000)
+    block = b"".join(number.to_bytes(2, "big") + vector(content) for number, content in extensions.items())
+    hello = handshake_records(1, b"\3\3" + bytes(33) + vector(b"\x13\1") + b"\1\0" + vector(block))
+    with SecureServer(Certificates(str(tmp_path))) as server, contextlib.ExitStack() as stack:
+        for _ in range(500):
+            connection = stack.enter_context(socket.create_connection(("127.0.0.1", int(server.endpoint.split(":")[1])), PATIENCE))
+            connection.sendall(hello)
+            assert connection.recv(1) == (b"\x16" if length == 1000 else b"\x15")  # a handshake or an alert
+        megabytes = server.memory("RssAnon") >> 20
+        check(f"500 handshakes with {length} {kind} need at most 80 MB", megabytes <= 80, f"{megabytes} MB")
+
+
 # Addresses
 
 @pytest.mark.parametrize("wildcard", ["0.0.0.0", "[::]"])

@@ -17,9 +17,18 @@ import Testing
         #expect(try DescriptorBudget(.peers, limit: 1024).measureRoom() == 512)
         let budget = try DescriptorBudget(.probes, limit: 1024)
         #expect(!budget.admit(1023))
-        #expect((0..<200).count { _ in budget.admit(0) } == 128)
+        #expect((0..<200).count { _ in budget.admit(0) } == 30)
         budget.release()
         #expect(budget.measureRoom() == 1)
+    }
+
+    @Test(arguments: [151, 1024, 4096, 65_536, 1 << 20] as [Int32]) func noKindExcludesAnother(limit: Int32) throws {
+        let (clients, peers) = (
+            try DescriptorBudget(.clients, limit: limit), try DescriptorBudget(.peers, limit: limit)
+        )
+        let probes = try DescriptorBudget(.probes, limit: limit)
+        #expect(probes.maxCount < peers.maxDescriptor - clients.maxDescriptor)
+        #expect(probes.maxKeptCount < probes.maxDescriptor - peers.maxDescriptor)
     }
 
     @Test func aLowLimitIsAnError() {

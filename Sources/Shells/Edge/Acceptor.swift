@@ -7,6 +7,9 @@ package struct AcceptorSettings: Sendable {
     package var handshakeTimeoutNanoseconds: UInt64 = 10_000_000_000
     /// Maximum number of TLS handshakes in progress, each of which needs about 60 KiB. A further one ends the oldest.
     package var maxHandshakeCount = 4096
+    /// Maximum total size in bytes of the input of handshakes in progress, beyond that of an ordinary ClientHello. OpenSSL needs up to 50
+    /// times as much for names and certificates. More input ends the oldest long handshake.
+    package var maxHandshakeInputByteCount = 2 << 20
     /// Whether listeners set SO_REUSEPORT (`--socket-reuse-port`).
     package var sharesPorts = false
 

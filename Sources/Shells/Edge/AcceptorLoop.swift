@@ -29,6 +29,8 @@ final class AcceptorLoop {
         let services: PortServices
         var state = State.silent
         var isQueued = false
+        /// The input of its handshake that counts in `longInputByteCount`.
+        var longInputByteCount = 0
         var timer: Poller.Timer?
 
         init(number: UInt64, _ connection: Connection, _ services: PortServices) {
@@ -40,6 +42,8 @@ final class AcceptorLoop {
 
     /// The content type of a TLS record with a handshake (RFC 8446, section 5.1).
     private static let handshakeRecord: UInt8 = 0x16
+    /// Size in bytes that an ordinary ClientHello does not exceed.
+    private static let helloByteCount = 2048
     /// Number of connections that a listener accepts before other work has its turn.
     private static let acceptBatchCount = 64
     /// Pause in nanoseconds of a listener after the system has run out of descriptors or memory.
@@ -55,6 +59,9 @@ final class AcceptorLoop {
     private let poller: Poller
     private var arrivals = ArrivalOrder<Arrival>()
     private var handshakes = ArrivalOrder<Arrival>()
+    /// The handshakes with more input than `helloByteCount`, and the sum of their further input in bytes.
+    private var longHandshakes = ArrivalOrder<Arrival>()
+    private var longInputByteCount = 0
     /// Connections that wait for the next step of their handshakes, which can take tens of milliseconds.
     private var queue = FairQueue<Arrival>()
     private var nextNumber: UInt64 = 0
@@ -186,9 +193,11 @@ final class AcceptorLoop {
     private func continueHandshake(_ arrival: Arrival) {
         let connection = arrival.connection
         switch connection.tls?.continueHandshake() {
-        case .inProgress?: if connection.mayHaveInput { enqueue(arrival) }
+        case .inProgress?:
+            if connection.mayHaveInput { enqueue(arrival) }
+            countInput(of: arrival)
         case .complete(let identity)?:
-            handshakes.remove(number: arrival.number)
+            endHandshake(arrival)
             (connection.origin.isSecure, connection.origin.commonName) = (true, identity?.commonName)
             guard let hosts = identity?.hostsToResolve, !hosts.isEmpty, let host = connection.origin.host else {
                 return verified(arrival, rejection: nil)
@@ -202,6 +211,22 @@ final class AcceptorLoop {
         case .failed(.tls(let reason))?: verified(arrival, rejection: reason)
         case .failed?, nil: drop(arrival)
         }
+    }
+
+    private func countInput(of arrival: Arrival) {
+        let byteCount = (arrival.connection.tls?.receivedByteCount ?? 0) - Self.helloByteCount
+        guard byteCount > 0 else { return }
+        if arrival.longInputByteCount == 0 { longHandshakes.append(arrival, number: arrival.number) }
+        longInputByteCount += byteCount - exchange(&arrival.longInputByteCount, with: byteCount)
+        while longInputByteCount > settings.maxHandshakeInputByteCount, let oldest = longHandshakes.oldest {
+            drop(oldest)
+        }
+    }
+
+    private func endHandshake(_ arrival: Arrival) {
+        handshakes.remove(number: arrival.number)
+        longHandshakes.remove(number: arrival.number)
+        longInputByteCount -= exchange(&arrival.longInputByteCount, with: 0)
     }
 
     private func advanceLater(_ arrival: Arrival) { poller.enqueue { [self] in advance(arrival) } }
@@ -260,7 +285,7 @@ final class AcceptorLoop {
     private func end(_ arrival: Arrival) {
         arrival.state = .ended
         arrivals.remove(number: arrival.number)
-        handshakes.remove(number: arrival.number)
+        endHandshake(arrival)
         if let timer = arrival.timer { poller.cancel(timer) }
     }
 }

@@ -9,7 +9,7 @@ internal import Synchronization
 /// 0                                          limit - reserve                    limit
 /// | clients ─────────────────────────────────────>|                               |
 /// | peers, at most half of the limit ────────────────────────>|                   |
-/// | probes, at most an eighth ────────────────────────────────────>|              |
+/// | probes, at most a fifth of the reserve ───────────────────────>|              |
 /// | files and outgoing connections ──────────────────────────────────────────────>|
 /// ```
 package final class DescriptorBudget: Sendable {
@@ -35,7 +35,8 @@ package final class DescriptorBudget: Sendable {
             switch kind {
             case .clients: (limit - reserve, .max)
             case .peers: (limit - reserve / 2, Int(limit / 2))
-            case .probes: (limit - reserve / 3, Int(limit / 8))
+            // The kept connections fit above those of the peers, and all of them leave room for peers above the clients.
+            case .probes: (limit - reserve / 3, Int(reserve / 5))
             }
     }
 

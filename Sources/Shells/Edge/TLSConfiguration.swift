@@ -22,6 +22,8 @@ final class TLSConfiguration: @unchecked Sendable {
         "AES128-GCM-SHA256", "AES256-GCM-SHA384", "CHACHA20-POLY1305", "AES128-SHA", "AES256-SHA",
     ]
     .flatMap { ["ECDHE-ECDSA-" + $0, "ECDHE-RSA-" + $0] }.joined(separator: ":")
+    /// Maximum length in bytes of an unused list in a ClientHello.
+    private static let maxUnusedByteCount = 4096
 
     let pointer: OpaquePointer
     let version: CertificateStore.Version
@@ -46,6 +48,7 @@ final class TLSConfiguration: @unchecked Sendable {
         if case .server(let offersHTTP2) = role {
             if verifiesOtherSide { announce(authorities: version.certificates.policy.authorityNames) }
             negotiateProtocols(offersHTTP2: offersHTTP2)
+            limitUnusedExtensions()
         }
     }
 
@@ -104,6 +107,23 @@ final class TLSConfiguration: @unchecked Sendable {
         }
         ERR_clear_error()
         unsafe SSL_CTX_set_client_CA_list(pointer, list)
+    }
+
+    /// Rejects long lists of names in a ClientHello. They have no effect, but OpenSSL keeps them for the whole connection, in up to 50
+    /// times their size.
+    private func limitUnusedExtensions() {
+        unsafe SSL_CTX_set_client_hello_cb(
+            pointer,
+            { ssl, alert, _ in
+                for type in [TLSEXT_TYPE_status_request, TLSEXT_TYPE_certificate_authorities] {
+                    var count = 0
+                    unsafe SSL_client_hello_get0_ext(ssl, UInt32(type), nil, &count)
+                    guard count > TLSConfiguration.maxUnusedByteCount else { continue }
+                    unsafe alert?.pointee = SSL_AD_HANDSHAKE_FAILURE
+                    return SSL_CLIENT_HELLO_ERROR
+                }
+                return SSL_CLIENT_HELLO_SUCCESS
+            }, nil)
     }
 
     /// Selects a protocol that the client offers (RFC 7301). The first bytes of the connection decide in any case.

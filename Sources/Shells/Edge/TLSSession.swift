@@ -69,6 +69,9 @@ final class TLSSession {
 
     // MARK: Handshake
 
+    /// Total size of the input in bytes.
+    var receivedByteCount: Int { Int(clamping: unsafe BIO_number_read(SSL_get_rbio(ssl))) }
+
     /// Continues the handshake with the socket's input.
     func continueHandshake() -> Handshake {
         ERR_clear_error()
