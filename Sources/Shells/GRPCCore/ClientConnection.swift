@@ -121,7 +121,8 @@ final class ClientConnection {
             unsafe all += fresh
             let progress = filter.receive(all.span, now: server.now)
             all.removeFirst(progress.byteCount)
-            if !all.isEmpty { input = all }
+            // A short rest must not keep the storage of a long input.
+            input = all.count < all.capacity / 4 ? all.map(\.self) : all
             next = progress.next
         }
     }
