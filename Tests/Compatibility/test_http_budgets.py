@@ -5,6 +5,7 @@ import socket
 import struct
 import time
 from pathlib import Path
+from typing import Iterator, Tuple
 
 import pytest
 
@@ -14,8 +15,16 @@ from support.checks import check
 from support.http2 import DATA, END_HEADERS, END_STREAM, HEADERS, PING, PREFACE, RST_STREAM, SETTINGS, WINDOW_UPDATE, field, frame, headers
 from support.http2_client import HTTP2Client
 from support.http_client import HTTPClient
-from support.ports import Certificates, SecureServer
-from support.servers import wait_until
+from support.ports import Certificates, SecureServer, free_endpoint, set_flag
+from support.servers import Server, wait_until
+
+
+@contextlib.contextmanager
+def http_port() -> Iterator[Tuple[Server, str]]:
+    """Returns a server and its client port for plain HTTP/1 and HTTP/2, which has more slots than a metrics port."""
+    endpoint = free_endpoint()
+    with Server(flags=["--listen-client-http-urls", f"http://{endpoint}"]) as server:
+        yield server, endpoint
 
 
 def test_idle_http2_connections_to_the_metrics_port() -> None:
@@ -26,24 +35,24 @@ def test_idle_http2_connections_to_the_metrics_port() -> None:
 
 def test_unread_metrics() -> None:
     """Each response has more than 100 kB, and the clients grant no window."""
-    with PlainServer() as server, contextlib.ExitStack() as stack:
+    with http_port() as (server, endpoint), contextlib.ExitStack() as stack:
         for _ in range(20):
-            client = stack.enter_context(HTTP2Client(server.ports["metrics"], window=0))
+            client = stack.enter_context(HTTP2Client(endpoint, window=0))
             streams = [client.start_request("GET", "/metrics") for _ in range(250)]
-        problem = failure(server.ports["metrics"], "/livez")
+        problem = failure(endpoint, "/livez")
         check("a probe succeeds beside 5,000 requests for the metrics", not problem, problem)
         assert client.wait(lambda: all(stream.blocks or stream.is_closed for stream in streams)), client
-        is_served = wait_until(lambda: not failure(server.ports["metrics"], "/metrics"))
+        is_served = wait_until(lambda: not failure(endpoint, "/metrics"))
         megabytes = server.memory("RssAnon") >> 20
         check("the metrics are served again, and the server needs at most 128 MB", is_served and megabytes <= 128, f"{megabytes} MB")
 
 
 def test_partly_read_metrics() -> None:
-    with PlainServer() as server, contextlib.ExitStack() as stack:
-        with HTTPClient(server.ports["metrics"], PATIENCE) as client:
+    with http_port() as (server, endpoint), contextlib.ExitStack() as stack:
+        with HTTPClient(endpoint, PATIENCE) as client:
             window = len(client.request("GET", "/metrics")[2]) - 20_000
         for _ in range(15):
-            connection = stack.enter_context(socket.create_connection(("127.0.0.1", int(server.ports["metrics"].split(":")[1])), PATIENCE))
+            connection = stack.enter_context(socket.create_connection(("127.0.0.1", int(endpoint.split(":")[1])), PATIENCE))
             connection.sendall(PREFACE + frame(SETTINGS, 0, 0, struct.pack(">HI", 4, window)) + frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", 1 << 30)))
             connection.sendall(b"".join(frame(HEADERS, END_HEADERS | END_STREAM, 2 * number + 1, headers({":method": "GET", ":path": "/metrics"})) for number in range(60)))
             assert len(connection.makefile("rb").read(60 * window)) == 60 * window
@@ -53,17 +62,17 @@ def test_partly_read_metrics() -> None:
 
 def test_requests_for_metrics_leave_slots_for_probes() -> None:
     with PlainServer(WITH_FEW_DESCRIPTORS) as server, HTTP2Client(server.ports["metrics"]) as client:
-        streams = [client.new_stream() for _ in range(40)]
+        streams = [client.new_stream() for _ in range(15)]
         client.send(b"".join(frame(HEADERS, END_HEADERS | END_STREAM, stream.number, headers({":method": "HEAD", ":path": "/metrics"})) for stream in streams))
         statuses = [client.finish(stream).status for stream in streams]
-        check("of 40 requests for the metrics, not all wait in the 48 slots", set(statuses) == {200, 503}, statuses)
+        check("of 15 requests for the metrics, not all wait in the 23 slots", set(statuses) == {200, 503}, statuses)
 
 
 def test_long_header_fields_take_turns() -> None:
-    """Each request has 15 references to a value of 3,900 bytes, so that 40 kB of input contain 53 MB."""
+    """Each request has 4 references to a value of 3,900 bytes, so that 30 kB of input contain 14 MB."""
     block = headers({":method": "GET", ":path": "/livez"})
     value = b"\x40\x01a\x7f\xbd\x1d" + b"\xff" * 3900
-    frames = [frame(HEADERS, END_HEADERS, number, block + value * (number == 1) + b"\xbe" * 15) + frame(RST_STREAM, 0, number, bytes(4)) for number in range(1, 1800, 2)]
+    frames = [frame(HEADERS, END_HEADERS, number, block + value * (number == 1) + b"\xbe" * 4) + frame(RST_STREAM, 0, number, bytes(4)) for number in range(1, 1800, 2)]
     with PlainServer() as server, HTTP2Client(server.ports["metrics"]) as hostile, HTTP2Client(server.ports["metrics"]) as client:
         hostile.numbers = itertools.count(1801, 2)
         hostile.send(b"".join(frames))
@@ -112,13 +121,13 @@ def test_streams_do_not_replace_a_new_connection() -> None:
         hostile.send(b"".join(frame(HEADERS, END_HEADERS, hostile.new_stream().number, headers({":method": "GET", ":path": "/livez"})) for _ in range(200)))
         assert hostile.ping()
         stream = probe.request("GET", "/livez")
-        check("a new connection keeps its slot while 200 streams compete for 48", stream.blocks and stream.status == 200, probe)
+        check("a new connection keeps its slot while 200 streams compete for 23", stream.blocks and stream.status == 200, probe)
 
 
 def test_unfinished_header_blocks() -> None:
     opening = OPENINGS["gRPC"] + frame(HEADERS, 0, 1, field("a", "b", form=0x40) + bytes([0x80 | 62]) * 1920)
-    with PlainServer() as server, idle_connections(server, server.ports["metrics"], 900, opening):
-        problem = failure(server.ports["metrics"], "/livez")
+    with http_port() as (server, endpoint), idle_connections(server, endpoint, 900, opening):
+        problem = failure(endpoint, "/livez")
         megabytes = server.memory("RssAnon") >> 20
         check("900 header blocks with 1,920 fields need at most 100 MB", megabytes <= 100 and not problem, f"{megabytes} MB {problem}")
 
@@ -212,3 +221,27 @@ def test_ignored_frames_use_no_memory(port: str, tmp_path: Path) -> None:
             client.send(frames[5:] + frames[:5])
         megabytes = server.memory("RssAnon") >> 20
         check(f"{port} port: 70 MB of short frames need at most 40 MB", megabytes <= 40, f"{megabytes} MB")
+
+
+def test_long_queries() -> None:
+    opening = b"GET /livez?" + b"a&" * 30_000 + b" HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\n"
+    with http_port() as (server, endpoint), idle_connections(server, endpoint, 300, opening):
+        problem = failure(endpoint, "/livez")
+        megabytes = server.memory("RssAnon") >> 20
+        check("300 queries with 30,000 parameters need at most 100 MB", megabytes <= 100 and not problem, f"{megabytes} MB {problem}")
+
+
+def test_probes_without_a_quorum() -> None:
+    """The member has never seen the two others."""
+    server = PlainServer(WITH_FEW_DESCRIPTORS)
+    peer = server.command[server.command.index("--initial-cluster") + 1]
+    set_flag(server, "--initial-cluster", f"{peer},b=http://{free_endpoint()},c=http://{free_endpoint()}")
+    with contextlib.closing(server):
+        server.launch()
+        assert wait_until(lambda: not failure(server.ports["metrics"], "/livez"))
+        for _ in range(100):
+            with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", int(server.ports["metrics"].split(":")[1]))) as connection:
+                connection.sendall(b"GET /readyz HTTP/1.1\r\nHost: localhost\r\n\r\n")
+                time.sleep(0.005)
+        problem = failure(server.ports["metrics"], "/livez")
+        check("/livez succeeds after 100 abandoned requests for /readyz", not problem, problem)

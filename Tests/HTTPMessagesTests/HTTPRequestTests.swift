@@ -41,5 +41,6 @@ import Testing
         #expect(query.values(of: "k") == ["1=2"])
         #expect(query.values(of: "e") == [""])
         #expect(!HTTPQuery("").contains(""))
+        #expect(HTTPQuery(String(repeating: "a&", count: 1000)).values(of: "a").count == 64)
     }
 }

@@ -101,11 +101,14 @@ extension Array where Element == HTTPField {
 
 /// Query parameters, parsed like Go's `url.ParseQuery`: malformed pairs are ignored.
 package struct HTTPQuery: Hashable, Sendable {
+    /// Number of parameters after which the rest is ignored. Each one needs much more memory than text.
+    private static let maxPairCount = 64
+
     private let pairs: [HTTPField]
 
     /// - Parameter text: The part of the URL after the question mark.
     package init(_ text: String) {
-        pairs = text.split(separator: "&").compactMap { part in
+        pairs = text.split(separator: "&", maxSplits: Self.maxPairCount).prefix(Self.maxPairCount).compactMap { part in
             guard !part.contains(";") else { return nil }
             let sides = part.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             let name = PercentEncoding.decode(sides[0], plusIsSpace: true)

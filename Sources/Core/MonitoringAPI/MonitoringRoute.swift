@@ -12,6 +12,16 @@ package enum MonitoringRoute: Hashable, Sendable {
     /// Go's profiles, which Martlet cannot provide.
     case profiles
     case metrics
+
+    /// Returns whether a request can wait for a quorum.
+    package func needsQuorum(_ query: HTTPQuery) -> Bool {
+        switch self {
+        case .health: !HealthQuery(query).isSerializable
+        case .allChecks(let probe): probe.checks.contains(.linearizableRead)
+        case .oneCheck(let check, _): check == .linearizableRead
+        case .version, .variables, .profiles, .metrics: false
+        }
+    }
 }
 
 /// The route tables of the client port and the metrics port (etcd v3.6 `server/embed/serve.go`,

@@ -2,28 +2,30 @@ internal import DequeModule
 package import HTTPMessages
 internal import Synchronization
 
-/// Passes calls to a handler one at a time, so that a flood of expensive requests cannot delay the other work of the handler and
-/// of the server.
+/// Passes a limited number of calls to a handler at a time, so that a flood of expensive or slow requests cannot delay or exclude the
+/// other work of the handler and of the server.
 package final class HTTPCallQueue: Sendable {
     private let maxCount: Int
+    private let maxActiveCount: Int
     private let handle: @Sendable (HTTPCall) -> Void
-    /// The call in progress, and the waiting ones.
-    private let calls = Mutex(Deque<HTTPCall>())
+    private let state = Mutex((activeCount: 0, waiting: Deque<HTTPCall>()))
 
-    /// - Parameter maxCount: Maximum number of calls in the queue. Further ones receive the status 503.
-    package init(maxCount: Int, handle: @escaping @Sendable (HTTPCall) -> Void) {
+    /// - Parameters:
+    ///   - maxCount: Maximum number of calls that wait or are in progress. Further ones receive the status 503.
+    ///   - maxActiveCount: Maximum number of calls in progress.
+    package init(maxCount: Int, maxActiveCount: Int = 1, handle: @escaping @Sendable (HTTPCall) -> Void) {
         self.maxCount = maxCount
+        self.maxActiveCount = maxActiveCount
         self.handle = handle
     }
 
     package func append(_ call: HTTPCall) {
-        let position = calls.withLock { calls -> Int? in
-            guard calls.count < maxCount else { return nil }
-            calls.append(call)
-            return calls.count - 1
+        let isQueued = state.withLock { state in
+            guard state.activeCount + state.waiting.count < maxCount else { return false }
+            state.waiting.append(call)
+            return true
         }
-        guard let position else { return call.respond(.tooManyRequests) }
-        if position == 0 { start(call) }
+        if isQueued { startNext() } else { call.respond(.tooManyRequests) }
     }
 
     /// Starts a call. The next one follows when the server has created the response.
@@ -31,16 +33,20 @@ package final class HTTPCallQueue: Sendable {
         handle(
             HTTPCall(call.request, hasVerifiedClient: call.hasVerifiedClient) { [self] make in
                 call.respond { [self] in
-                    defer { startNext() }
+                    defer {
+                        state.withLock { $0.activeCount -= 1 }
+                        startNext()
+                    }
                     return make()
                 }
             })
     }
 
     private func startNext() {
-        let next = calls.withLock { calls in
-            calls.removeFirst()
-            return calls.first
+        let next = state.withLock { state -> HTTPCall? in
+            guard state.activeCount < maxActiveCount, let call = state.waiting.popFirst() else { return nil }
+            state.activeCount += 1
+            return call
         }
         if let next { start(next) }
     }

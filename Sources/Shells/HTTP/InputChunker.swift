@@ -1,7 +1,7 @@
 internal import DequeModule
 internal import NIOCore
 
-/// Passes the input of a connection to the decoder in small chunks, one for each `read`. Used only on its event loop.
+/// Passes the input of a connection to the decoder in small chunks, one for each `read` and turn. Used only on its event loop.
 ///
 /// Pipelined requests that wait take many times as much memory when they are decoded. A read from the socket can return
 /// 64 KiB. After the client's FIN, the channel even reads the whole receive buffer without a request.
@@ -68,7 +68,7 @@ final class InputChunker: ChannelDuplexHandler {
 
     private func deliver(_ context: ChannelHandlerContext) {
         isDelivering = true
-        while isReadPending, var input = held.popFirst() {
+        if isReadPending, var input = held.popFirst() {
             let chunk = input.readSlice(length: min(input.readableBytes, chunkByteCount)) ?? input
             if input.readableBytes > 0 { held.prepend(input) }
             heldByteCount -= chunk.readableBytes
@@ -78,7 +78,7 @@ final class InputChunker: ChannelDuplexHandler {
             context.channel.read()
         }
         isDelivering = false
-        guard held.isEmpty else { return }
+        guard held.isEmpty else { return isReadPending ? read(context: context) : () }
         if isEndPending {
             isEndPending = false
             context.fireUserInboundEventTriggered(ChannelEvent.inputClosed)

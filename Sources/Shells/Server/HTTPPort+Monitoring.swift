@@ -11,14 +11,16 @@ extension HTTPPort {
         _ routes: HTTPRouteTable<MonitoringRoute>, access: HTTPAccess? = nil, settings: HTTPServerSettings,
         mailbox: LoopMailbox
     ) -> HTTPPort {
-        // With HTTP/2, a waiting request can hold two slots. Probes need some, too.
-        let maxCount = min(maxScrapeCount, max(1, settings.maxConnectionCount / 4))
-        let scrapes = HTTPCallQueue(maxCount: maxCount) { mailbox.put(.monitoring($0)) }
+        // Both kinds leave slots for `/livez`, even if their clients have disconnected.
+        let scrapeCount = min(maxScrapeCount, max(1, settings.maxConnectionCount / 6))
+        let readCount = max(1, settings.maxConnectionCount / 3)
+        let scrapes = HTTPCallQueue(maxCount: scrapeCount) { mailbox.put(.monitoring($0)) }
+        let reads = HTTPCallQueue(maxCount: readCount, maxActiveCount: readCount) { mailbox.put(.monitoring($0)) }
         return HTTPPort(routes, access: access) { call in
-            if case .route(.metrics) = routes.match(call.request) {
-                scrapes.append(call)
-            } else {
-                mailbox.put(.monitoring(call))
+            switch routes.match(call.request) {
+            case .route(.metrics): scrapes.append(call)
+            case .route(let route) where route.needsQuorum(call.request.query): reads.append(call)
+            default: mailbox.put(.monitoring(call))
             }
         }
     }

@@ -43,6 +43,7 @@ extension HTTPServerSettings {
     /// The limits of a server for probes and metrics, whose requests have no bodies.
     static var probes: HTTPServerSettings {
         var settings = HTTPServerSettings()
+        settings.maxHeaderByteCount = 16 << 10
         settings.maxBufferedByteCount = 64 << 20
         return settings
     }
