@@ -62,10 +62,10 @@ def test_partly_read_metrics() -> None:
 
 def test_requests_for_metrics_leave_slots_for_probes() -> None:
     with PlainServer(WITH_FEW_DESCRIPTORS) as server, HTTP2Client(server.ports["metrics"]) as client:
-        streams = [client.new_stream() for _ in range(15)]
+        streams = [client.new_stream() for _ in range(40)]
         client.send(b"".join(frame(HEADERS, END_HEADERS | END_STREAM, stream.number, headers({":method": "HEAD", ":path": "/metrics"})) for stream in streams))
         statuses = [client.finish(stream).status for stream in streams]
-        check("of 15 requests for the metrics, not all wait in the 23 slots", set(statuses) == {200, 503}, statuses)
+        check("of 40 requests for the metrics, not all wait in the 48 slots", set(statuses) == {200, 503}, statuses)
 
 
 def test_long_header_fields_take_turns() -> None:
@@ -121,7 +121,7 @@ def test_streams_do_not_replace_a_new_connection() -> None:
         hostile.send(b"".join(frame(HEADERS, END_HEADERS, hostile.new_stream().number, headers({":method": "GET", ":path": "/livez"})) for _ in range(200)))
         assert hostile.ping()
         stream = probe.request("GET", "/livez")
-        check("a new connection keeps its slot while 200 streams compete for 23", stream.blocks and stream.status == 200, probe)
+        check("a new connection keeps its slot while 200 streams compete for 48", stream.blocks and stream.status == 200, probe)
 
 
 def test_unfinished_header_blocks() -> None:

@@ -11,7 +11,7 @@ from typing import Dict, Iterator, Optional, Sequence
 
 import pytest
 
-from support.capacity import FEW_DESCRIPTORS, OPENINGS, PATIENCE, WITH_FEW_DESCRIPTORS, PlainServer, failure, idle_connections, put_failure
+from support.capacity import FEW_DESCRIPTORS, OPENINGS, PATIENCE, WITH_FEW_DESCRIPTORS, WITH_LITTLE_MEMORY, PlainServer, failure, idle_connections, put_failure
 from support.certificates import Authority
 from support.checks import check, note
 from support.cluster import Cluster, Location, Member, Settings, command_line
@@ -78,7 +78,7 @@ def vector(content: bytes, width: int = 2) -> bytes:
     return len(content).to_bytes(width, "big") + content
 
 
-@pytest.mark.parametrize(("kind", "length"), [("authorities", 16_000), ("responders", 10_000), ("authorities", 1000)])
+@pytest.mark.parametrize(("kind", "length"), [("authorities", 16_000), ("responders", 10_000), ("authorities", 500)])
 def test_memory_of_handshakes(kind: str, length: int, tmp_path: Path) -> None:
     """OpenSSL needs 200 bytes for each empty name in a ClientHello. The shorter list is permitted, and padding makes its handshake long."""
     extensions = {43: b"\x02\x03\x04", 10: vector(b"\0\x1d"), 13: vector(b"\4\3"), 51: vector(b"\0\x1d" + vector(os.urandom(32)))}
@@ -86,7 +86,7 @@ def test_memory_of_handshakes(kind: str, length: int, tmp_path: Path) -> None:
         extensions[47] = vector(b"\0\2\x30\0" * length)
     else:
         extensions[5] = b"\1" + vector(b"\0\4\xa1\2\x30\0" * length) + vector(b"")
-    if length == 1000:
+    if length == 500:
         extensions[21] = bytes(20_000)
     block = b"".join(number.to_bytes(2, "big") + vector(content) for number, content in extensions.items())
     hello = handshake_records(1, b"\3\3" + bytes(33) + vector(b"\x13\1") + b"\1\0" + vector(block))
@@ -94,9 +94,21 @@ def test_memory_of_handshakes(kind: str, length: int, tmp_path: Path) -> None:
         for _ in range(500):
             connection = stack.enter_context(socket.create_connection(("127.0.0.1", int(server.endpoint.split(":")[1])), PATIENCE))
             connection.sendall(hello)
-            assert connection.recv(1) == (b"\x16" if length == 1000 else b"\x15")  # a handshake or an alert
+            assert connection.recv(1) == (b"\x16" if length == 500 else b"\x15")  # a handshake or an alert
         megabytes = server.memory("RssAnon") >> 20
-        check(f"500 handshakes with {length} {kind} need at most 80 MB", megabytes <= 80, f"{megabytes} MB")
+        check(f"500 handshakes with {length} {kind} need at most 60 MB", megabytes <= 60, f"{megabytes} MB")
+
+
+@pytest.mark.parametrize("port", ["client", "peer"])
+def test_handshakes_that_announce_long_messages(port: str, tmp_path: Path) -> None:
+    certificates = Certificates(str(tmp_path))
+    server = SecureServer(certificates)
+    server.command[:0] = WITH_LITTLE_MEMORY
+    endpoint = server.endpoint if port == "client" else server.peer
+    with server, idle_connections(server, endpoint, 2000, b"\x16\x03\x03" + vector(b"\1" + (131_000).to_bytes(3, "big"))):
+        problem = failure(endpoint, "/version", certificates.context())
+        megabytes = server.memory("RssAnon") >> 20
+        check(f"2,000 of them on the {port} port need at most 100 MB of 512", megabytes <= 100 and not problem, f"{megabytes} MB {problem}")
 
 
 # Addresses

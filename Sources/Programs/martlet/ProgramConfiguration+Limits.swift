@@ -1,4 +1,5 @@
 internal import ClientAPI
+internal import Edge
 internal import GRPCCore
 internal import HTTP2Filter
 internal import Node
@@ -127,6 +128,7 @@ extension ProgramConfiguration {
         server.servesGateway = flags.boolean("enable-grpc-gateway")
         server.grpc.maxUnreadByteCount = SystemMemory.byteCount() / 4
         server.grpc.maxRequestByteCount = SystemMemory.byteCount() / 4
+        server.acceptor.limitHandshakes(toByteCount: SystemMemory.byteCount() / 8)
         server.node.responseByteCount = min(server.node.responseByteCount, SystemMemory.byteCount() / 16)
         server.grpc.http2.maxConcurrentStreams = UInt32(clamping: flags.unsigned("max-concurrent-streams"))
         func duration(_ flag: String, _ use: (UInt64) -> Void) {

@@ -60,7 +60,7 @@ final class AcceptorLoop {
     private var arrivals = ArrivalOrder<Arrival>()
     private var handshakes = ArrivalOrder<Arrival>()
     /// The handshakes with more input than `helloByteCount`, and the sum of their further input in bytes.
-    private var longHandshakes = ArrivalOrder<Arrival>()
+    private var longHandshakes: [UInt64: Arrival] = [:]
     private var longInputByteCount = 0
     /// Connections that wait for the next step of their handshakes, which can take tens of milliseconds.
     private var queue = FairQueue<Arrival>()
@@ -216,16 +216,16 @@ final class AcceptorLoop {
     private func countInput(of arrival: Arrival) {
         let byteCount = (arrival.connection.tls?.receivedByteCount ?? 0) - Self.helloByteCount
         guard byteCount > 0 else { return }
-        if arrival.longInputByteCount == 0 { longHandshakes.append(arrival, number: arrival.number) }
+        longHandshakes[arrival.number] = arrival
         longInputByteCount += byteCount - exchange(&arrival.longInputByteCount, with: byteCount)
-        while longInputByteCount > settings.maxHandshakeInputByteCount, let oldest = longHandshakes.oldest {
-            drop(oldest)
-        }
+        while longInputByteCount > settings.maxHandshakeInputByteCount,
+            let longest = longHandshakes.values.max(by: { $0.longInputByteCount < $1.longInputByteCount })
+        { drop(longest) }
     }
 
     private func endHandshake(_ arrival: Arrival) {
         handshakes.remove(number: arrival.number)
-        longHandshakes.remove(number: arrival.number)
+        longHandshakes[arrival.number] = nil
         longInputByteCount -= exchange(&arrival.longInputByteCount, with: 0)
     }
 

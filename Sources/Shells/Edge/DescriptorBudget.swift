@@ -1,15 +1,15 @@
 internal import Glibc
 internal import Synchronization
 
-/// The file descriptors that the connections of one kind may use, so that no kind excludes the others or the member's files.
+/// The file descriptors that the connections of one kind may use, so that no single kind excludes the others or the member's files.
 ///
 /// The system always assigns the lowest free descriptor. A descriptor's number therefore shows how many are in use.
 ///
 /// ```
 /// 0                                          limit - reserve                    limit
 /// | clients ─────────────────────────────────────>|                               |
-/// | peers, at most half of the limit ────────────────────────>|                   |
-/// | probes, at most a fifth of the reserve ───────────────────────>|              |
+/// | probes, at most an eighth of the limit ────────────────>|                     |
+/// | peers, at most half ─────────────────────────────────────────────>|           |
 /// | files and outgoing connections ──────────────────────────────────────────────>|
 /// ```
 package final class DescriptorBudget: Sendable {
@@ -34,9 +34,8 @@ package final class DescriptorBudget: Sendable {
         (maxDescriptor, maxCount) =
             switch kind {
             case .clients: (limit - reserve, .max)
-            case .peers: (limit - reserve / 2, Int(limit / 2))
-            // The kept connections fit above those of the peers, and all of them leave room for peers above the clients.
-            case .probes: (limit - reserve / 3, Int(reserve / 5))
+            case .probes: (limit - 2 * reserve / 3, Int(limit / 8))
+            case .peers: (limit - reserve / 3, Int(limit / 2))
             }
     }
 

@@ -22,8 +22,13 @@ final class TLSConfiguration: @unchecked Sendable {
         "AES128-GCM-SHA256", "AES256-GCM-SHA384", "CHACHA20-POLY1305", "AES128-SHA", "AES256-SHA",
     ]
     .flatMap { ["ECDHE-ECDSA-" + $0, "ECDHE-RSA-" + $0] }.joined(separator: ":")
-    /// Maximum length in bytes of an unused list in a ClientHello.
-    private static let maxUnusedByteCount = 4096
+    /// Maximum length in bytes of a list in a ClientHello.
+    private static let maxListByteCount = 2048
+    private static let listExtensions = [
+        TLSEXT_TYPE_status_request, TLSEXT_TYPE_supported_groups, TLSEXT_TYPE_signature_algorithms,
+        TLSEXT_TYPE_application_layer_protocol_negotiation, TLSEXT_TYPE_certificate_authorities,
+        TLSEXT_TYPE_signature_algorithms_cert,
+    ]
 
     let pointer: OpaquePointer
     let version: CertificateStore.Version
@@ -48,7 +53,7 @@ final class TLSConfiguration: @unchecked Sendable {
         if case .server(let offersHTTP2) = role {
             if verifiesOtherSide { announce(authorities: version.certificates.policy.authorityNames) }
             negotiateProtocols(offersHTTP2: offersHTTP2)
-            limitUnusedExtensions()
+            limitLists()
         }
     }
 
@@ -109,20 +114,20 @@ final class TLSConfiguration: @unchecked Sendable {
         unsafe SSL_CTX_set_client_CA_list(pointer, list)
     }
 
-    /// Rejects long lists of names in a ClientHello. They have no effect, but OpenSSL keeps them for the whole connection, in up to 50
-    /// times their size.
-    private func limitUnusedExtensions() {
+    /// Rejects long lists in a ClientHello. OpenSSL keeps them for the whole connection, in up to 50 times their size.
+    private func limitLists() {
         unsafe SSL_CTX_set_client_hello_cb(
             pointer,
             { ssl, alert, _ in
-                for type in [TLSEXT_TYPE_status_request, TLSEXT_TYPE_certificate_authorities] {
+                var longestCount = unsafe SSL_client_hello_get0_ciphers(ssl, nil)
+                for type in TLSConfiguration.listExtensions {
                     var count = 0
                     unsafe SSL_client_hello_get0_ext(ssl, UInt32(type), nil, &count)
-                    guard count > TLSConfiguration.maxUnusedByteCount else { continue }
-                    unsafe alert?.pointee = SSL_AD_HANDSHAKE_FAILURE
-                    return SSL_CLIENT_HELLO_ERROR
+                    longestCount = max(longestCount, count)
                 }
-                return SSL_CLIENT_HELLO_SUCCESS
+                guard longestCount > TLSConfiguration.maxListByteCount else { return SSL_CLIENT_HELLO_SUCCESS }
+                unsafe alert?.pointee = SSL_AD_HANDSHAKE_FAILURE
+                return SSL_CLIENT_HELLO_ERROR
             }, nil)
     }
 

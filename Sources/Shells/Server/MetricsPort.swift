@@ -43,6 +43,9 @@ extension HTTPServerSettings {
     /// The limits of a server for probes and metrics, whose requests have no bodies.
     static var probes: HTTPServerSettings {
         var settings = HTTPServerSettings()
+        // A probe waits for a turn of each connection.
+        settings.maxConnectionCount = 1024
+        settings.inputChunkByteCount = 1024
         settings.maxHeaderByteCount = 16 << 10
         settings.maxBufferedByteCount = 64 << 20
         return settings
