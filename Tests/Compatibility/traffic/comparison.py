@@ -9,7 +9,7 @@ from typing import Dict, List, NamedTuple, Tuple
 from support.messages import SCHEMA, comparable, decode, same_text
 from support.servers import OLDEST, is_since
 from traffic.cases import Response, Step
-from traffic.runner import Raw
+from traffic.runner import REPEAT_SECONDS, Raw
 
 TTL_SLACK = 2
 LIST = os.path.join(os.path.dirname(os.path.abspath(__file__)), "differences.txt")
@@ -62,9 +62,12 @@ def named(value: object, names: Dict[int, str]) -> object:
 
 
 def ttl_slack(expected: List[float], actual: List[float]) -> float:
-    """Returns by how many seconds two servers' remaining times to live can differ, given the times of their steps. Either server can be faster for a while."""
+    """Returns by how many seconds two servers' remaining times to live can differ, given the times of their steps. Either server can be faster for a while.
+
+    A membership change that etcd ignores becomes an empty entry, which renews all of its leases. The step then lasts until the call is repeated."""
     leads = [one - other for one, other in zip(expected, actual)]
-    return TTL_SLACK + max(leads) - min(leads)
+    renewal = max((start for start, end in zip(expected, expected[1:]) if end - start >= REPEAT_SECONDS), default=0)
+    return TTL_SLACK + max(leads) - min(leads) + renewal
 
 
 def differences(step: Step, expected: Response, actual: Response, slack: float = TTL_SLACK) -> List[Difference]:

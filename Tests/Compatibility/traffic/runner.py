@@ -13,6 +13,7 @@ from traffic.cases import AssignedID, Step
 Raw = Tuple[int, str, object]  # code, text, and bytes (a list of them for a stream)
 PATIENCE = 4.0  # seconds to wait for an expected response
 SHORT = 0.2  # seconds to wait for an unexpected response
+REPEAT_SECONDS = 3  # after which a membership change is sent to etcd again
 
 
 class WatchStream:
@@ -120,7 +121,7 @@ class Runner:
     def call(self, step: Step) -> Raw:
         attempts = 4 if self.ignores_changes and "/Member" in step.path else 1
         for _ in range(attempts):
-            response = self.client.unary(step.path, self.encoded(step), timeout=20 if attempts == 1 else 3, metadata=self.metadata(step))
+            response = self.client.unary(step.path, self.encoded(step), timeout=20 if attempts == 1 else REPEAT_SECONDS, metadata=self.metadata(step))
             if response[0] != 4:
                 break
         if step.stream and response[0] == 0:
