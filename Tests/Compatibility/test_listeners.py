@@ -5,6 +5,7 @@ import contextlib
 import os
 import select
 import socket
+import ssl
 import time
 from pathlib import Path
 from typing import Dict, Iterator, Optional, Sequence
@@ -90,13 +91,15 @@ def test_memory_of_handshakes(kind: str, length: int, tmp_path: Path) -> None:
         extensions[21] = bytes(20_000)
     block = b"".join(number.to_bytes(2, "big") + vector(content) for number, content in extensions.items())
     hello = handshake_records(1, b"\3\3" + bytes(33) + vector(b"\x13\1") + b"\1\0" + vector(block))
-    with SecureServer(Certificates(str(tmp_path))) as server, contextlib.ExitStack() as stack:
-        for _ in range(500):
+    server = SecureServer(Certificates(str(tmp_path)))
+    server.command[:0] = WITH_LITTLE_MEMORY
+    with server, contextlib.ExitStack() as stack:
+        for _ in range(900):
             connection = stack.enter_context(socket.create_connection(("127.0.0.1", int(server.endpoint.split(":")[1])), PATIENCE))
             connection.sendall(hello)
             assert connection.recv(1) == (b"\x16" if length == 500 else b"\x15")  # a handshake or an alert
         megabytes = server.memory("RssAnon") >> 20
-        check(f"500 handshakes with {length} {kind} need at most 60 MB", megabytes <= 60, f"{megabytes} MB")
+        check(f"900 handshakes with {length} {kind} need at most 120 MB of 512", megabytes <= 120, f"{megabytes} MB")
 
 
 @pytest.mark.parametrize("port", ["client", "peer"])
@@ -108,7 +111,26 @@ def test_handshakes_that_announce_long_messages(port: str, tmp_path: Path) -> No
     with server, idle_connections(server, endpoint, 2000, b"\x16\x03\x03" + vector(b"\1" + (131_000).to_bytes(3, "big"))):
         problem = failure(endpoint, "/version", certificates.context())
         megabytes = server.memory("RssAnon") >> 20
-        check(f"2,000 of them on the {port} port need at most 100 MB of 512", megabytes <= 100 and not problem, f"{megabytes} MB {problem}")
+        check(f"2,000 of them on the {port} port need at most 120 MB of 512", megabytes <= 120 and not problem, f"{megabytes} MB {problem}")
+
+
+def test_crowd_of_handshakes(tmp_path: Path) -> None:
+    """All handshakes are in progress at the same time."""
+    certificates = Certificates(str(tmp_path))
+    server, context = SecureServer(certificates), certificates.context()
+    server.command[:0] = WITH_LITTLE_MEMORY
+    with server, contextlib.ExitStack() as stack:
+        connections = [stack.enter_context(socket.create_connection(("127.0.0.1", int(server.endpoint.split(":")[1])), PATIENCE)) for _ in range(600)]
+        for connection in connections:
+            output = ssl.MemoryBIO()
+            with contextlib.suppress(ssl.SSLWantReadError):
+                context.wrap_bio(ssl.MemoryBIO(), output, server_hostname="localhost").do_handshake()
+            connection.sendall(output.read())
+            assert connection.recv(1 << 16)
+        poll = select.poll()
+        for connection in connections:
+            poll.register(connection, select.POLLRDHUP)
+        check("600 ordinary handshakes fit into a container with 512 MiB", not poll.poll(0), len(poll.poll(0)))
 
 
 # Addresses

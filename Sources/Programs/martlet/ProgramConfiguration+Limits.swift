@@ -128,7 +128,7 @@ extension ProgramConfiguration {
         server.servesGateway = flags.boolean("enable-grpc-gateway")
         server.grpc.maxUnreadByteCount = SystemMemory.byteCount() / 4
         server.grpc.maxRequestByteCount = SystemMemory.byteCount() / 4
-        server.acceptor.limitHandshakes(toByteCount: SystemMemory.byteCount() / 8)
+        server.acceptor.maxHandshakeByteCount = min(server.acceptor.maxHandshakeByteCount, SystemMemory.byteCount() / 8)
         server.node.responseByteCount = min(server.node.responseByteCount, SystemMemory.byteCount() / 16)
         server.grpc.http2.maxConcurrentStreams = UInt32(clamping: flags.unsigned("max-concurrent-streams"))
         func duration(_ flag: String, _ use: (UInt64) -> Void) {

@@ -7,22 +7,13 @@ package struct AcceptorSettings: Sendable {
     package var handshakeTimeoutNanoseconds: UInt64 = 10_000_000_000
     /// Maximum number of TLS handshakes in progress. A further one ends the oldest.
     package var maxHandshakeCount = 4096
-    /// Maximum total size in bytes of the input of handshakes in progress, beyond that of an ordinary ClientHello. OpenSSL needs up to 50
-    /// times as much for names and certificates. More input ends the longest handshake.
-    package var maxHandshakeInputByteCount = 2 << 20
+    /// Maximum memory of the handshakes in progress, in bytes. An ordinary one needs about 80 KiB, but a few bytes of input can cost
+    /// hundreds. Above the limit, the oldest large handshake ends, or else the oldest.
+    package var maxHandshakeByteCount = 256 << 20
     /// Whether listeners set SO_REUSEPORT (`--socket-reuse-port`).
     package var sharesPorts = false
 
-    /// Memory in bytes that a handshake can need with little input, because OpenSSL allocates the announced length of a message. An
-    /// ordinary one needs 60 KiB.
-    private static let handshakeByteCount = 256 << 10
-
     package init() {}
-
-    /// Permits no more handshakes than fit into some memory.
-    package mutating func limitHandshakes(toByteCount byteCount: Int) {
-        maxHandshakeCount = min(maxHandshakeCount, max(1, byteCount / Self.handshakeByteCount))
-    }
 }
 
 /// The services at a listening address.

@@ -29,8 +29,8 @@ final class AcceptorLoop {
         let services: PortServices
         var state = State.silent
         var isQueued = false
-        /// The input of its handshake that counts in `longInputByteCount`.
-        var longInputByteCount = 0
+        /// Its share of the loop's `handshakeByteCount`.
+        var byteCount = 0
         var timer: Poller.Timer?
 
         init(number: UInt64, _ connection: Connection, _ services: PortServices) {
@@ -42,8 +42,8 @@ final class AcceptorLoop {
 
     /// The content type of a TLS record with a handshake (RFC 8446, section 5.1).
     private static let handshakeRecord: UInt8 = 0x16
-    /// Size in bytes that an ordinary ClientHello does not exceed.
-    private static let helloByteCount = 2048
+    /// Memory in bytes that an ordinary handshake does not exceed.
+    private static let ordinaryByteCount = 128 << 10
     /// Number of connections that a listener accepts before other work has its turn.
     private static let acceptBatchCount = 64
     /// Pause in nanoseconds of a listener after the system has run out of descriptors or memory.
@@ -59,9 +59,10 @@ final class AcceptorLoop {
     private let poller: Poller
     private var arrivals = ArrivalOrder<Arrival>()
     private var handshakes = ArrivalOrder<Arrival>()
-    /// The handshakes with more input than `helloByteCount`, and the sum of their further input in bytes.
-    private var longHandshakes: [UInt64: Arrival] = [:]
-    private var longInputByteCount = 0
+    /// The handshakes that exceed `ordinaryByteCount`.
+    private var largeHandshakes = ArrivalOrder<Arrival>()
+    /// Memory of all handshakes in bytes.
+    private var handshakeByteCount = 0
     /// Connections that wait for the next step of their handshakes, which can take tens of milliseconds.
     private var queue = FairQueue<Arrival>()
     private var nextNumber: UInt64 = 0
@@ -195,7 +196,7 @@ final class AcceptorLoop {
         switch connection.tls?.continueHandshake() {
         case .inProgress?:
             if connection.mayHaveInput { enqueue(arrival) }
-            countInput(of: arrival)
+            countMemory(of: arrival)
         case .complete(let identity)?:
             endHandshake(arrival)
             (connection.origin.isSecure, connection.origin.commonName) = (true, identity?.commonName)
@@ -213,20 +214,21 @@ final class AcceptorLoop {
         }
     }
 
-    private func countInput(of arrival: Arrival) {
-        let byteCount = (arrival.connection.tls?.receivedByteCount ?? 0) - Self.helloByteCount
-        guard byteCount > 0 else { return }
-        longHandshakes[arrival.number] = arrival
-        longInputByteCount += byteCount - exchange(&arrival.longInputByteCount, with: byteCount)
-        while longInputByteCount > settings.maxHandshakeInputByteCount,
-            let longest = longHandshakes.values.max(by: { $0.longInputByteCount < $1.longInputByteCount })
-        { drop(longest) }
+    private func countMemory(of arrival: Arrival) {
+        let byteCount = max(0, arrival.connection.tls?.handshakeByteCount ?? 0)
+        if byteCount > Self.ordinaryByteCount { largeHandshakes.append(arrival, number: arrival.number) }
+        handshakeByteCount += byteCount - exchange(&arrival.byteCount, with: byteCount)
+        while handshakeByteCount > settings.maxHandshakeByteCount,
+            let oldest = largeHandshakes.oldest ?? handshakes.oldest
+        {
+            drop(oldest)
+        }
     }
 
     private func endHandshake(_ arrival: Arrival) {
         handshakes.remove(number: arrival.number)
-        longHandshakes[arrival.number] = nil
-        longInputByteCount -= exchange(&arrival.longInputByteCount, with: 0)
+        largeHandshakes.remove(number: arrival.number)
+        handshakeByteCount -= exchange(&arrival.byteCount, with: 0)
     }
 
     private func advanceLater(_ arrival: Arrival) { poller.enqueue { [self] in advance(arrival) } }

@@ -1,4 +1,5 @@
 internal import COpenSSL
+internal import CPlatform
 internal import Certificates
 internal import Platform
 internal import Primitives
@@ -35,6 +36,8 @@ final class TLSSession {
     /// Size in bytes of the output that reads have caused since the socket last accepted everything.
     private var replyByteCount = 0
     private(set) var writeFailure: NetworkError?
+    /// Memory in bytes that the steps of the handshake have added.
+    private(set) var handshakeByteCount = 0
 
     init(_ context: TLSContext, socket: Socket, party: CertificatePolicy.Party) {
         self.context = context
@@ -69,13 +72,12 @@ final class TLSSession {
 
     // MARK: Handshake
 
-    /// Total size of the input in bytes.
-    var receivedByteCount: Int { Int(clamping: unsafe BIO_number_read(SSL_get_rbio(ssl))) }
-
     /// Continues the handshake with the socket's input.
     func continueHandshake() -> Handshake {
         ERR_clear_error()
+        let balance = martlet_openssl_balance()
         let outcome = unsafe SSL_do_handshake(ssl)
+        handshakeByteCount += martlet_openssl_balance() - balance
         socket.flush()
         guard outcome == 1 else {
             switch end(after: outcome) {

@@ -4,6 +4,7 @@
 #include "CPlatformDisk.h"
 #include "CPlatformMemory.h"
 #include "CPlatformNames.h"
+#include "CPlatformOpenSSL.h"
 #include "CPlatformPasswords.h"
 #include "CPlatformProcess.h"
 #include "CPlatformSockets.h"
