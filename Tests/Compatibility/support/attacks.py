@@ -145,7 +145,8 @@ ATTACKS: Dict[str, Attack] = {
     "empty DATA": Attack(lambda: http2(repeated(frame(DATA, 0, 1), FIRST_CALL))),
     "reconnects": Attack(lambda: iter([START + call(1, FIRST_BLOCK, RANGE)]), connections=50, reconnects=True),
     "idle connections": Attack(lambda: iter([START]), connections=2000, megabytes=100),
-    "connections that send nothing": Attack(lambda: iter([]), connections=2000),
+    # With TLS, a fast machine completes all handshakes, and each connection keeps about 22 KB.
+    "connections that send nothing": Attack(lambda: iter([]), connections=2000, megabytes=72),
     "large responses that are never read": Attack(lambda: http2(calls(lambda: message(encode("etcdserverpb.RangeRequest", {"key": LARGE_KEY})), count=60)), reads=False, megabytes=300),
     "compressed messages of 8 MB": Attack(lambda: http2(calls(bomb, lambda: {"grpc-encoding": "gzip"}))),
     "compressed messages on streams": Attack(lambda: http2(compressed_streams())),
