@@ -5,7 +5,7 @@ enum PublicKey {
     /// The point is uncompressed, and lies on the curve.
     case ecdsa(EllipticCurve, point: ByteSlice)
     case ed25519(ByteSlice)
-    /// A key that can sign neither a handshake nor a certificate, such as a DSA key or one that is only for RSA-PSS.
+    /// A key that can sign neither a handshake nor a certificate, such as a DSA key or an RSA-PSS key.
     case unsupported
 
     /// Parses a `SubjectPublicKeyInfo`.

@@ -42,7 +42,7 @@ package final class Connection: @unchecked Sendable {
 
     /// Creates two connections with each other in memory. Returns nil if no descriptors are available.
     ///
-    /// - Parameter client: The connection whose requests the pair forwards. The pair has its origin and counts in its budget.
+    /// - Parameter client: The connection whose requests the pair forwards. The pair uses the client's origin and budget.
     package static func pair(for client: Connection? = nil) -> (Connection, Connection)? {
         var descriptors: [Int32] = [-1, -1]
         guard unsafe socketpair(AF_UNIX, SocketOptions.type, 0, &descriptors) == 0 else { return nil }

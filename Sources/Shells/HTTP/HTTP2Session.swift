@@ -29,7 +29,7 @@ final class HTTP2Session {
         case failed
     }
 
-    /// The cost after which a turn is over. A byte of a decoded header field costs 1, because little input can refer to long fields.
+    /// Maximum cost of a turn. Each decoded byte of a header field costs 1, because short input can refer to long fields.
     private static let turnCost = 4096
     private static let frameCost = 64
     /// Size in bytes of the input between two checks of the cost. libnghttp2 cannot pause after most frames.
