@@ -19,6 +19,15 @@ import Testing
         }
     }
 
+    @Test(arguments: [
+        ("/", nil), ("/a/", nil), ("/.../..a/.b", nil), ("/a?//", nil), ("//a", "/a"), ("/a//", "/a/"), ("/a/.", "/a"),
+        ("/a/b/../c/./?x", "/a/c/?x"), ("/../..", "/"), ("/a/..?", "/"), ("/%41//[", "/%2541/%5B"),
+        ("http://b//a", "/a"),
+    ])
+    func pathsAreCleanedLikeInGo(target: String, expected: String?) throws {
+        #expect(try #require(HTTPRequest(method: "GET", target: target)).canonicalTarget == expected)
+    }
+
     @Test func invalidUTF8IsReplaced() {
         #expect(path("/%ff%00version") == "/\u{fffd}\0version")
     }
@@ -32,7 +41,7 @@ import Testing
     }
 
     @Test func queriesAreParsedLikeInGo() {
-        let query = HTTPQuery("exclude=A&x&exclude=b%20c+d&=y&%zz=1&v=%q&a;b=2&k=1=2&&e=")
+        let query = HTTPQuery(ArraySlice("exclude=A&x&exclude=b%20c+d&=y&%zz=1&v=%q&a;b=2&k=1=2&&e=".utf8))
         #expect(query.values(of: "exclude") == ["A", "b c d"])
         #expect(query.contains("x") && query.values(of: "x") == [""])
         #expect(query.values(of: "") == ["y"])
@@ -40,7 +49,7 @@ import Testing
         #expect(!query.contains("a;b") && !query.contains("%zz") && !query.contains("zz"))
         #expect(query.values(of: "k") == ["1=2"])
         #expect(query.values(of: "e") == [""])
-        #expect(!HTTPQuery("").contains(""))
-        #expect(HTTPQuery(String(repeating: "a&", count: 1000)).values(of: "a").count == 64)
+        #expect(!HTTPQuery([]).contains(""))
+        #expect(HTTPQuery(ArraySlice(String(repeating: "a&", count: 1000).utf8)).values(of: "a").count == 64)
     }
 }

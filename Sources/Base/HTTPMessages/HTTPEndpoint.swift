@@ -31,7 +31,7 @@ package struct HTTPEndpoint: Hashable, Sendable {
             let host = rest.prefix { $0 != "/" }
             let authority = host.split(separator: "@", omittingEmptySubsequences: false).last ?? host
             guard let (escaped, port) = Self.split(authority, defaultPort: isSecure ? 443 : 80),
-                let name = PercentEncoding.decode(escaped)
+                let name = PercentEncoding.decode(ArraySlice(escaped.utf8))
             else { return nil }
             self.authority = String(authority)
             address = .host(name, port: port)

@@ -16,7 +16,7 @@ package struct HTTPRequest: Hashable, Sendable {
     package var body: Bytes = []
 
     package init(
-        method: String, path: String, query: HTTPQuery = HTTPQuery(""), fields: [HTTPField] = [], body: Bytes = []
+        method: String, path: String, query: HTTPQuery = HTTPQuery([]), fields: [HTTPField] = [], body: Bytes = []
     ) {
         self.method = method
         self.path = path
@@ -28,37 +28,47 @@ package struct HTTPRequest: Hashable, Sendable {
     /// Parses a request target (RFC 9112, section 3.2): a path, or an absolute URL as in requests to proxies. Returns
     /// nil if it is neither or if the path contains a malformed escape.
     package init?(method: String, target: String, fields: [HTTPField] = []) {
-        var rest = target[...]
-        let start = target.prefix(8).lowercased()
+        // A target can have 64 KiB, and operations on characters would take milliseconds.
+        var rest = ArraySlice(target.utf8)
+        let start = String(decoding: rest.prefix(8), as: UTF8.self).lowercased()
         if let scheme = ["http://", "https://"].first(where: { start.hasPrefix($0) }) {
             rest = rest.dropFirst(scheme.count)
-            let host = rest.prefix { $0 != "/" && $0 != "?" }
-            targetHost = String(host)
+            let host = rest.prefix { $0 != Self.slash && $0 != UInt8(ascii: "?") }
+            targetHost = Bytes(host).text
             rest = rest.dropFirst(host.count)
-            if rest.first != "/" { rest = "/" + rest }
+            if rest.first != Self.slash { rest = [Self.slash] + rest }
         }
-        guard rest.first == "/" else { return nil }
-        let mark = rest.firstIndex(of: "?")
-        guard let path = PercentEncoding.decode(rest[..<(mark ?? rest.endIndex)]) else { return nil }
+        let escapedPath = rest.prefix { $0 != UInt8(ascii: "?") }
+        guard rest.first == Self.slash, let path = PercentEncoding.decode(escapedPath) else { return nil }
+        let parameters = rest.dropFirst(escapedPath.count + 1)
         self.method = method
         self.path = path
         self.fields = fields
-        query = HTTPQuery(mark.map { String(rest[rest.index(after: $0)...]) } ?? "")
-        if let cleaned = Self.cleaned(rest[..<(mark ?? rest.endIndex)]) {
-            let query = rest[(mark ?? rest.endIndex)...]
-            canonicalTarget = PercentEncoding.encode(path: cleaned) + (query == "?" ? "" : query)
+        query = HTTPQuery(parameters)
+        canonicalTarget = Self.cleaned(escapedPath).map {
+            PercentEncoding.encode(path: $0) + (parameters.isEmpty ? "" : "?" + Bytes(parameters).text)
         }
     }
 
+    private static var slash: UInt8 { UInt8(ascii: "/") }
+
     /// Returns a path without empty, `.` and `..` segments; nil if it has none. A final slash is kept.
-    private static func cleaned(_ path: Substring) -> Bytes? {
-        let (slash, dot) = (UInt8(ascii: "/"), UInt8(ascii: "."))
-        var segments: [Substring.UTF8View] = []
-        for segment in path.utf8.split(separator: slash) where !segment.elementsEqual([dot]) {
-            if segment.elementsEqual([dot, dot]) { _ = segments.popLast() } else { segments.append(segment) }
+    private static func cleaned(_ path: ArraySlice<UInt8>) -> Bytes? {
+        var result: Bytes = []
+        var start = path.startIndex
+        while start < path.endIndex {
+            var end = start + 1
+            while end < path.endIndex, path[end] != slash { end += 1 }
+            let length = end - start - 1
+            if length > 2 || (start + 1..<end).contains(where: { path[$0] != UInt8(ascii: ".") }) {
+                for index in start..<end { result.append(path[index]) }
+            } else if length == 2 {
+                result.removeLast(result.count - (result.lastIndex(of: slash) ?? 0))
+            }
+            start = end
         }
-        let result = segments.flatMap { [slash] + $0 } + (segments.isEmpty || path.utf8.last == slash ? [slash] : [])
-        return result.elementsEqual(path.utf8) ? nil : result
+        if result.isEmpty || path.last == slash { result.append(slash) }
+        return result[...] == path ? nil : result
     }
 
     /// Returns all values of a header field, in order. The name is not case-sensitive.
@@ -101,18 +111,19 @@ extension Array where Element == HTTPField {
 
 /// Query parameters, parsed like Go's `url.ParseQuery`: malformed pairs are ignored.
 package struct HTTPQuery: Hashable, Sendable {
-    /// Number of parameters after which the rest is ignored. Each one needs much more memory than text.
+    /// Number of parameters after which the rest is ignored. Each parameter needs much more memory than text.
     private static let maxPairCount = 64
 
     private let pairs: [HTTPField]
 
     /// - Parameter text: The part of the URL after the question mark.
-    package init(_ text: String) {
-        pairs = text.split(separator: "&", maxSplits: Self.maxPairCount).prefix(Self.maxPairCount).compactMap { part in
-            guard !part.contains(";") else { return nil }
-            let sides = part.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-            let name = PercentEncoding.decode(sides[0], plusIsSpace: true)
-            let value = PercentEncoding.decode(sides.count > 1 ? sides[1] : "", plusIsSpace: true)
+    package init(_ text: ArraySlice<UInt8>) {
+        let parts = text.split(separator: UInt8(ascii: "&"), maxSplits: Self.maxPairCount).prefix(Self.maxPairCount)
+        pairs = parts.compactMap { part in
+            guard !part.contains(UInt8(ascii: ";")) else { return nil }
+            let escapedName = part.prefix { $0 != UInt8(ascii: "=") }
+            let name = PercentEncoding.decode(escapedName, plusIsSpace: true)
+            let value = PercentEncoding.decode(part.dropFirst(escapedName.count + 1), plusIsSpace: true)
             guard let name, let value else { return nil }
             return HTTPField(name, value)
         }

@@ -1,10 +1,10 @@
 /// Percent encoding in URLs (RFC 3986, section 2.1).
 package enum PercentEncoding {
     /// Decodes percent escapes. Returns nil if one is malformed. Invalid UTF-8 is replaced by replacement characters.
-    package static func decode(_ text: Substring, plusIsSpace: Bool = false) -> String? {
+    package static func decode(_ text: ArraySlice<UInt8>, plusIsSpace: Bool = false) -> String? {
         var bytes: [UInt8] = []
-        bytes.reserveCapacity(text.utf8.count)
-        var rest = text.utf8[...]
+        bytes.reserveCapacity(text.count)
+        var rest = text
         while let byte = rest.popFirst() {
             switch byte {
             case UInt8(ascii: "%"):
@@ -38,15 +38,26 @@ package enum PercentEncoding {
     /// Encodes the path of a URL like Go's `net/url`.
     package static func encode(path: Bytes) -> String {
         encode(path) { byte in
-            "-_.~$&+,/:;=@0123456789".utf8.contains(byte)
-                || (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte | 0x20)
+            switch Unicode.Scalar(byte) {
+            case "a"..."z", "A"..."Z", "0"..."9", "-", "_", ".", "~", "$", "&", "+", ",", "/", ":", ";", "=", "@": true
+            default: false
+            }
         }
     }
 
+    private static let digits = Bytes(text: "0123456789ABCDEF")
+
     private static func encode(_ bytes: Bytes, keeping isKept: (UInt8) -> Bool) -> String {
-        bytes.map { byte in
-            isKept(byte)
-                ? String(UnicodeScalar(byte)) : (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
-        }.joined()
+        var encoded: Bytes = []
+        for byte in bytes {
+            if isKept(byte) {
+                encoded.append(byte)
+            } else {
+                encoded.append(UInt8(ascii: "%"))
+                encoded.append(digits[Int(byte >> 4)])
+                encoded.append(digits[Int(byte & 15)])
+            }
+        }
+        return String(decoding: encoded, as: UTF8.self)
     }
 }
