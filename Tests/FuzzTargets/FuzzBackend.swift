@@ -207,6 +207,15 @@ final class FuzzBackend {
 }
 
 extension [FuzzStream.Field] {
+    /// Returns the fields as the next header block of an encoder of libnghttp2.
+    func encoded(by deflater: OpaquePointer?, flags: UInt8 = 0) -> Bytes {
+        withPairs(flags: flags) { pairs in
+            var block = Bytes(repeating: 0, count: nghttp2_hd_deflate_bound(deflater, pairs, pairs.count))
+            let count = nghttp2_hd_deflate_hd(deflater, &block, block.count, pairs, pairs.count)
+            return Bytes(block[..<count])
+        }
+    }
+
     /// Calls `body` with the fields in the format of libnghttp2.
     func withPairs<Result>(flags: UInt8 = 0, _ body: ([nghttp2_nv]) -> Result) -> Result {
         var text: Bytes = []

@@ -86,11 +86,8 @@ final class FuzzHTTP2Client {
 
     private func writeHeaders(_ fields: [FuzzStream.Field], _ stream: FuzzStream) {
         if choices.oneIn(16) { nghttp2_hd_deflate_change_table_size(deflater, choices.pick([4096, 0, 200])) }
-        var rest = fields.withPairs(flags: choices.oneIn(8) ? UInt8(NGHTTP2_NV_FLAG_NO_INDEX.rawValue) : 0) { pairs in
-            var block = Bytes(repeating: 0, count: nghttp2_hd_deflate_bound(deflater, pairs, pairs.count))
-            let count = nghttp2_hd_deflate_hd(deflater, &block, block.count, pairs, pairs.count)
-            return block.prefix(count)
-        }
+        let flags = choices.oneIn(8) ? UInt8(NGHTTP2_NV_FLAG_NO_INDEX.rawValue) : 0
+        var rest = fields.encoded(by: deflater, flags: flags)[...]
         var header = FrameHeader(.headers, stream.isRequestEnded ? .endStream : [], stream: stream.id)
         repeat {
             var chunk = Bytes(rest.prefix(choices.oneIn(4) ? choices.below(40) : 16_000))
