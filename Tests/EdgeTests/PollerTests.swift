@@ -59,6 +59,15 @@ import Testing
         poller.close()
     }
 
+    @Test func aSlowTaskLeavesTimeForTheTimers() throws {
+        let poller = try Poller()
+        var expiredCount = 0
+        for _ in 0..<10 { poller.schedule(at: 0) { _ in expiredCount += 1 } }
+        poller.enqueue { usleep(1_000_000) }
+        poller.poll(timeoutNanoseconds: 0)
+        #expect(expiredCount == 10)
+    }
+
     @Test func timersRunInOrderAndNeverEarly() throws {
         let poller = try Poller()
         let start = Poller.time()

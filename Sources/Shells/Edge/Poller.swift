@@ -38,7 +38,7 @@ package final class Poller: @unchecked Sendable {
         var isClosed = false
     }
 
-    /// Time after which a poll starts no further task, so that the owner's work continues.
+    /// Time after which a poll starts no further task or timer, so that the owner's work continues.
     private static let turnNanoseconds: UInt64 = 2_000_000
 
     private let epoll: Int32
@@ -153,7 +153,7 @@ package final class Poller: @unchecked Sendable {
     // MARK: Polling
 
     /// Waits for an event, a task, a timer or `wake`, at most until the timeout. Then notifies the observers, and runs tasks and
-    /// timers for about 2 ms.
+    /// timers for about 2 ms each.
     package func poll(timeoutNanoseconds: UInt64) {
         adopt()
         let start = Self.time()
@@ -186,8 +186,6 @@ package final class Poller: @unchecked Sendable {
         }
     }
 
-    private var isTurnOver: Bool { Self.time() - wakeTime >= Self.turnNanoseconds }
-
     private func nextTask() -> (() -> Void)? {
         nonisolated(unsafe) var task: (() -> Void)?
         work.withLock { unsafe task = $0.tasks.popFirst() }
@@ -195,19 +193,28 @@ package final class Poller: @unchecked Sendable {
     }
 
     private func runTasks() {
-        while let task = nextTask() {
-            task()
-            if isTurnOver { return }
-        }
+        guard let first = nextTask() else { return }
+        let deadline = Self.time() + Self.turnNanoseconds
+        first()
+        while Self.time() < deadline, let task = nextTask() { task() }
     }
 
-    private func runTimers() {
+    /// Removes a timer that expired before the current poll, and returns its action.
+    private func nextAction() -> ((Bool) -> Void)? {
         let now = wakeTime
         while let timer = work.withLock({ $0.timers.min.map { $0.time <= now } == true ? $0.timers.popMin() : nil }) {
-            guard let action = take(timer) else { continue }
-            action(true)
-            if isTurnOver { return }
+            if let action = take(timer) { return action }
         }
+        return nil
+    }
+
+    /// Timers receive at least as much time as the earlier work of the poll. Slow tasks could otherwise delay timeouts without a limit.
+    private func runTimers() {
+        guard let first = nextAction() else { return }
+        let start = Self.time()
+        let deadline = start + max(Self.turnNanoseconds, start - wakeTime)
+        first(true)
+        while Self.time() < deadline, let action = nextAction() { action(true) }
     }
 
     /// Runs the remaining tasks, and ends the timers. Only the owner may call this.
