@@ -419,7 +419,8 @@ let package = Package(
         tests(
             of: "Edge",
             [
-                "CPlatform", "Certificates", "HTTP2Filter", "HTTPMessages", "Platform", "Primitives", "RawSockets",
+                "CPlatform", "Certificates", "Environment", "HTTP2Filter", "HTTPMessages", "Platform", "Primitives",
+                "RawSockets",
                 "X509", .product(name: "NIOCore", package: "swift-nio"),
             ]),
         tests(of: "SimulatedPlatform", ["Environment", "Primitives"]),

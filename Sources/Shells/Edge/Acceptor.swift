@@ -5,10 +5,10 @@ internal import Primitives
 package struct AcceptorSettings: Sendable {
     /// Time in nanoseconds in which a client must complete the TLS handshake and send its first bytes.
     package var handshakeTimeoutNanoseconds: UInt64 = 10_000_000_000
-    /// Maximum number of TLS handshakes in progress. A further one ends the oldest.
+    /// Maximum number of TLS handshakes in progress. `HandshakeBudget` selects the handshakes that end above a limit.
     package var maxHandshakeCount = 4096
-    /// Maximum memory of the handshakes in progress, in bytes. An ordinary one needs about 80 KiB, but a few bytes of input can cost
-    /// hundreds. Above the limit, the oldest large handshake ends, or else the oldest.
+    /// Maximum memory of the handshakes in progress, in bytes. An ordinary handshake needs about 80 KiB, but a few bytes of input can
+    /// cost hundreds.
     package var maxHandshakeByteCount = 256 << 20
     /// Whether listeners set SO_REUSEPORT (`--socket-reuse-port`).
     package var sharesPorts = false
@@ -34,7 +34,7 @@ package struct PortServices: Sendable {
 
 /// Accepts connections, performs their TLS handshakes, and passes each to the server of its protocol.
 ///
-/// It has its own thread, so that handshakes and certificates never delay established connections. Clients, peers and probes
+/// It has a separate thread, so that handshakes and certificates never delay established connections. Clients, peers and probes
 /// have separate acceptors.
 ///
 /// `@unchecked Sendable`: `listeners` changes only before the start, and only the acceptor's thread uses `loop`.

@@ -29,9 +29,8 @@ final class AcceptorLoop {
         let services: PortServices
         var state = State.silent
         var isQueued = false
-        /// Its share of the loop's `handshakeByteCount`.
-        var byteCount = 0
         var timer: Poller.Timer?
+        var network: UInt64 { connection.origin.network }
 
         init(number: UInt64, _ connection: Connection, _ services: PortServices) {
             self.number = number
@@ -42,9 +41,9 @@ final class AcceptorLoop {
 
     /// The content type of a TLS record with a handshake (RFC 8446, section 5.1).
     private static let handshakeRecord: UInt8 = 0x16
-    /// Memory in bytes that an ordinary handshake does not exceed.
-    private static let ordinaryByteCount = 128 << 10
-    /// Number of connections that a listener accepts before other work has its turn.
+    /// Number of further steps of handshakes for each new handshake. An ordinary handshake needs one or two.
+    private static let stepsPerHandshake = 4
+    /// Number of connections that a listener accepts per poll.
     private static let acceptBatchCount = 64
     /// Pause in nanoseconds of a listener after the system has run out of descriptors or memory.
     private static let retryNanoseconds: UInt64 = 50_000_000
@@ -57,14 +56,13 @@ final class AcceptorLoop {
     private let settings: AcceptorSettings
     private let budget: DescriptorBudget
     private let poller: Poller
-    private var arrivals = ArrivalOrder<Arrival>()
-    private var handshakes = ArrivalOrder<Arrival>()
-    /// The handshakes that exceed `ordinaryByteCount`.
-    private var largeHandshakes = ArrivalOrder<Arrival>()
-    /// Memory of all handshakes in bytes.
-    private var handshakeByteCount = 0
-    /// Connections that wait for the next step of their handshakes, which can take tens of milliseconds.
-    private var queue = FairQueue<Arrival>()
+    private var arrivals = EvictionOrder<Arrival>()
+    private var handshakes: HandshakeBudget<Arrival>
+    /// Connections that wait for the first or for a further step of their handshakes, which can take tens of milliseconds.
+    private var starting = RoundRobinQueue<Arrival>()
+    private var continuing = RoundRobinQueue<Arrival>()
+    /// Number of further steps since the latest first step.
+    private var stepCount = 0
     private var nextNumber: UInt64 = 0
     private var nextServer = 0
     private var isStopped = false
@@ -73,6 +71,7 @@ final class AcceptorLoop {
         self.settings = settings
         self.budget = budget
         self.poller = poller
+        handshakes = HandshakeBudget(maxCount: settings.maxHandshakeCount, maxByteCount: settings.maxHandshakeByteCount)
     }
 
     func start(_ listeners: [Acceptor.Listener]) {
@@ -85,7 +84,7 @@ final class AcceptorLoop {
 
     func stop() {
         isStopped = true
-        while let arrival = arrivals.oldest { drop(arrival) }
+        while let arrival = arrivals.first { drop(arrival) }
     }
 
     // MARK: Listeners
@@ -119,10 +118,10 @@ final class AcceptorLoop {
     private func admit(_ accepted: Int32, _ services: PortServices) {
         var descriptor = accepted
         if !budget.admit(accepted) {
-            // The oldest connection that has not sent a request yields its descriptor.
+            // A connection that has not sent a request yields its descriptor.
             defer { _ = close(accepted) }
-            guard let oldest = arrivals.oldest else { return }
-            drop(oldest)
+            guard let first = arrivals.first else { return }
+            drop(first)
             descriptor = fcntl(accepted, F_DUPFD_CLOEXEC, 0)
             guard descriptor >= 0 else { return }
             guard budget.admit(descriptor) else { return _ = close(descriptor) }
@@ -130,7 +129,7 @@ final class AcceptorLoop {
         let arrival = Arrival(number: nextNumber, Connection(descriptor, budget: budget), services)
         nextNumber += 1
         guard arrival.connection.attach(to: poller, { [self] in advance(arrival) }) else { return }
-        arrivals.append(arrival, number: arrival.number)
+        arrivals.append(arrival, number: arrival.number, from: arrival.network)
         arrival.timer = poller.schedule(at: Poller.time() + settings.handshakeTimeoutNanoseconds) { [self] _ in
             drop(arrival)
         }
@@ -167,24 +166,37 @@ final class AcceptorLoop {
         }
     }
 
-    /// Handshakes in progress precede new ones of the same network, so that a crowd of clients does not exceed `maxHandshakeCount`.
+    private var hasQueuedSteps: Bool { !starting.isEmpty || !continuing.isEmpty }
+
     private func enqueue(_ arrival: Arrival) {
         guard !exchange(&arrival.isQueued, with: true) else { return }
-        if queue.isEmpty { poller.enqueue { [self] in takeTurn() } }
-        queue.append(arrival, from: arrival.connection.origin.network, isUrgent: arrival.connection.tls != nil)
+        if !hasQueuedSteps { poller.enqueue { [self] in takeTurn() } }
+        if arrival.connection.tls == nil {
+            starting.append(arrival, from: arrival.network)
+        } else {
+            continuing.append(arrival, from: arrival.network)
+        }
+    }
+
+    /// Handshakes in progress mostly precede new handshakes, which could otherwise evict them. Neither kind can exclude the other.
+    private func nextStep() -> Arrival? {
+        if stepCount < Self.stepsPerHandshake || starting.isEmpty, let arrival = continuing.next() {
+            stepCount += 1
+            return arrival
+        }
+        stepCount = 0
+        return starting.next()
     }
 
     private func takeTurn() {
-        guard let arrival = queue.next() else { return }
-        if !queue.isEmpty { poller.enqueue { [self] in takeTurn() } }
+        guard let arrival = nextStep() else { return }
+        if hasQueuedSteps { poller.enqueue { [self] in takeTurn() } }
         arrival.isQueued = false
         guard arrival.state == .handshaking, let context = arrival.services.tls else { return }
         let connection = arrival.connection
         if connection.tls == nil {
             // After a long wait, many clients have given up.
             guard !connection.hasHungUp else { return drop(arrival) }
-            if handshakes.count >= settings.maxHandshakeCount, let oldest = handshakes.oldest { drop(oldest) }
-            handshakes.append(arrival, number: arrival.number)
             connection.tls = TLSSession(
                 context, socket: connection.socket, party: .client(address: connection.origin.host))
         }
@@ -196,9 +208,11 @@ final class AcceptorLoop {
         switch connection.tls?.continueHandshake() {
         case .inProgress?:
             if connection.mayHaveInput { enqueue(arrival) }
-            countMemory(of: arrival)
+            let byteCount = max(0, connection.tls?.handshakeByteCount ?? 0)
+            handshakes.update(arrival, number: arrival.number, from: arrival.network, byteCount: byteCount)
+            while let excess = handshakes.excess { drop(excess) }
         case .complete(let identity)?:
-            endHandshake(arrival)
+            handshakes.remove(number: arrival.number)
             (connection.origin.isSecure, connection.origin.commonName) = (true, identity?.commonName)
             guard let hosts = identity?.hostsToResolve, !hosts.isEmpty, let host = connection.origin.host else {
                 return verified(arrival, rejection: nil)
@@ -212,23 +226,6 @@ final class AcceptorLoop {
         case .failed(.tls(let reason))?: verified(arrival, rejection: reason)
         case .failed?, nil: drop(arrival)
         }
-    }
-
-    private func countMemory(of arrival: Arrival) {
-        let byteCount = max(0, arrival.connection.tls?.handshakeByteCount ?? 0)
-        if byteCount > Self.ordinaryByteCount { largeHandshakes.append(arrival, number: arrival.number) }
-        handshakeByteCount += byteCount - exchange(&arrival.byteCount, with: byteCount)
-        while handshakeByteCount > settings.maxHandshakeByteCount,
-            let oldest = largeHandshakes.oldest ?? handshakes.oldest
-        {
-            drop(oldest)
-        }
-    }
-
-    private func endHandshake(_ arrival: Arrival) {
-        handshakes.remove(number: arrival.number)
-        largeHandshakes.remove(number: arrival.number)
-        handshakeByteCount -= exchange(&arrival.byteCount, with: 0)
     }
 
     private func advanceLater(_ arrival: Arrival) { poller.enqueue { [self] in advance(arrival) } }
@@ -287,7 +284,7 @@ final class AcceptorLoop {
     private func end(_ arrival: Arrival) {
         arrival.state = .ended
         arrivals.remove(number: arrival.number)
-        endHandshake(arrival)
+        handshakes.remove(number: arrival.number)
         if let timer = arrival.timer { poller.cancel(timer) }
     }
 }

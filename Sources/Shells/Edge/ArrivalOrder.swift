@@ -14,7 +14,7 @@ package struct ArrivalOrder<Element> {
 
     package var oldest: Element? { order.first.flatMap { elements[$0.number]?.element } }
 
-    /// Adds an element. It replaces an earlier one with the same number.
+    /// Adds an element. It replaces an earlier element with the same number.
     package mutating func append(_ element: Element, number: UInt64) {
         remove(number: number)
         elements[number] = (element, nextPosition)
@@ -22,11 +22,13 @@ package struct ArrivalOrder<Element> {
         nextPosition += 1
     }
 
-    package mutating func remove(number: UInt64) {
-        guard elements.removeValue(forKey: number) != nil else { return }
+    @discardableResult
+    package mutating func remove(number: UInt64) -> Element? {
+        guard let removed = elements.removeValue(forKey: number) else { return nil }
         if order.count > 2 * elements.count + 64 {
             order.removeAll { [elements] in elements[$0.number]?.position != $0.position }
         }
         while let first = order.first, elements[first.number]?.position != first.position { order.removeFirst() }
+        return removed.element
     }
 }

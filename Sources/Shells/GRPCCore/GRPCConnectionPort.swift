@@ -21,7 +21,7 @@ package final class GRPCConnectionPort: Sendable {
     }
 
     /// Nil after `close`.
-    private let waiting = Mutex<FairQueue<Arrival>?>(FairQueue())
+    private let waiting = Mutex<RoundRobinQueue<Arrival>?>(RoundRobinQueue())
     private let poller: Poller
 
     init(poller: Poller) {

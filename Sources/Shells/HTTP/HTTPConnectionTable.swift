@@ -5,8 +5,8 @@ internal import Synchronization
 /// The resources that the connections of a server share: connection slots, and memory for requests and for unread responses.
 ///
 /// A closed connection keeps its slot while its request is still in the core. Otherwise, clients could overload the core
-/// by sending requests and disconnecting. If all slots are in use, a new connection replaces the one that has waited longest for
-/// its client, so that idle connections exclude neither probes nor peers.
+/// by sending requests and disconnecting. If all slots are in use, a new connection replaces a connection that waits for its
+/// client (`EvictionOrder`), so that idle connections exclude neither probes nor peers.
 final class HTTPConnectionTable: Sendable {
     /// Identifies a connection as long as it has a slot.
     struct ID: Hashable, Sendable {
@@ -27,7 +27,7 @@ final class HTTPConnectionTable: Sendable {
         /// Nil until the connection is registered with the event loop.
         var channels: [ID: (any Channel)?] = [:]
         /// The connections that wait for a request, or for a client to read its response.
-        var waiting = ArrivalOrder<(id: ID, start: NIODeadline)>()
+        var waiting = EvictionOrder<(id: ID, start: NIODeadline)>()
         var unread: [ResponseKind: UnreadResponses]
         var nextNumber: UInt64 = 0
         var bufferedByteCount = 0
@@ -64,11 +64,11 @@ final class HTTPConnectionTable: Sendable {
     /// - Parameter leastWait: The time for which a connection must have waited to be replaced.
     func reserve(replacingAfter leastWait: TimeAmount = .zero) -> ID? {
         let replaced = state.withLock { state -> (any Channel)? in
-            guard state.channels.count >= maxCount, let oldest = state.waiting.oldest,
-                oldest.start + leastWait <= .now()
+            guard state.channels.count >= maxCount, let first = state.waiting.first,
+                first.start + leastWait <= .now()
             else { return nil }
-            state.waiting.remove(number: oldest.id.number)
-            return state.channels.removeValue(forKey: oldest.id) ?? nil
+            state.waiting.remove(number: first.id.number)
+            return state.channels.removeValue(forKey: first.id) ?? nil
         }
         replaced?.close(promise: nil)
         return state.withLock { state in
@@ -90,8 +90,9 @@ final class HTTPConnectionTable: Sendable {
     func setWaiting(_ id: ID, _ isWaiting: Bool) {
         state.withLock { state in
             state.forgetResponse(of: id)
-            if isWaiting, state.channels[id] != nil {
-                state.waiting.append((id, .now()), number: id.number)
+            if isWaiting, let channel = state.channels[id] {
+                let network = (channel as? BaseChannel)?.origin?.network ?? 0
+                state.waiting.append((id, .now()), number: id.number, from: network)
             } else {
                 state.waiting.remove(number: id.number)
             }

@@ -1,9 +1,9 @@
 import Edge
 import Testing
 
-@Suite struct FairQueueTests {
+@Suite struct RoundRobinQueueTests {
     @Test func networksTakeTurns() {
-        var queue = FairQueue<Int>()
+        var queue = RoundRobinQueue<Int>()
         for element in 0..<3 { queue.append(element, from: 1) }
         queue.append(10, from: 2)
         #expect(queue.next() == 0)

@@ -1,7 +1,7 @@
 internal import DequeModule
 
-/// A queue from which the networks of clients take turns. A client that opens many connections therefore delays only its own.
-package struct FairQueue<Element> {
+/// A queue from which the networks of clients take turns. A flood of connections therefore delays only its network.
+package struct RoundRobinQueue<Element> {
     private var queues: [UInt64: Deque<Element>] = [:]
     /// The networks with elements, in the order of their turns.
     private var networks = Deque<UInt64>()
@@ -10,16 +10,10 @@ package struct FairQueue<Element> {
 
     package var isEmpty: Bool { networks.isEmpty }
 
-    /// - Parameters:
-    ///   - network: The client's `ConnectionOrigin.network`.
-    ///   - isUrgent: True to precede the other elements of the network.
-    package mutating func append(_ element: Element, from network: UInt64, isUrgent: Bool = false) {
+    /// - Parameter network: The client's `ConnectionOrigin.network`.
+    package mutating func append(_ element: Element, from network: UInt64) {
         if queues[network] == nil { networks.append(network) }
-        if isUrgent {
-            queues[network, default: Deque()].prepend(element)
-        } else {
-            queues[network, default: Deque()].append(element)
-        }
+        queues[network, default: Deque()].append(element)
     }
 
     /// Removes the next element; nil if there is none.
