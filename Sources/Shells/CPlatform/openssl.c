@@ -5,6 +5,9 @@
 #include <stdlib.h>
 
 static _Thread_local long balance;
+static bool has_balance;
+
+bool martlet_openssl_has_balance(void) { return has_balance; }
 
 long martlet_openssl_balance(void) { return balance; }
 
@@ -29,6 +32,6 @@ static void *allocate(size_t count, const char *file, int line) { return realloc
 // Both settings have an effect only before any other use of the library. By default, OpenSSL frees its state when the process exits,
 // although other threads can still use it.
 __attribute__((constructor)) static void configure_openssl(void) {
-    CRYPTO_set_mem_functions(allocate, reallocate, release);
+    has_balance = CRYPTO_set_mem_functions(allocate, reallocate, release);
     OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
 }

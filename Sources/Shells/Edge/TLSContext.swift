@@ -1,3 +1,4 @@
+internal import CPlatform
 package import Certificates
 internal import Glibc
 internal import Platform
@@ -40,8 +41,11 @@ package final class TLSContext: Sendable {
     private let role: Role
     private let state: Mutex<State>
 
-    /// - Throws: The reason if OpenSSL does not support the certificates.
+    /// - Throws: The reason if OpenSSL does not support the certificates, or if a server cannot count its memory.
     package init(_ store: CertificateStore, as role: Role) throws(NetworkError) {
+        guard role == .client || martlet_openssl_has_balance() else {
+            throw .tls("a preloaded library has used OpenSSL, so the memory of TLS handshakes cannot be limited")
+        }
         self.store = store
         self.role = role
         let version = store.current()
