@@ -131,7 +131,9 @@ import X509
         #expect(try Folder().certificates().policy.clientAuthorities == nil)
         let authorities = TestPEM.certificateA + TestPEM.certificateB
         let policy = try Folder(authorities: authorities).certificates().policy
-        #expect(policy.clientAuthorities?.pem == Bytes(text: authorities) && policy.authorityNames.count == 2)
+        #expect(
+            try policy.clientAuthorities == TrustedAuthorities(file: Bytes(text: authorities))
+                && policy.authorityNames.count == 2)
         let folder = try Folder()
         folder.files.requiresClientCertificate = true
         #expect(try folder.certificates().policy.authorityNames == [])
@@ -180,6 +182,21 @@ import X509
         #expect(failures.all == ["\(folder.files.authorities) contains no certificate of an authority"])
     }
 
+    @Test func aTruncatedFileOfAuthoritiesAppliesOnlyAtTheStart() throws {
+        let (first, second) = (TestPEM.certificateB + "\n", TestPEM.certificateA)
+        let folder = try Folder(authorities: second + "\n" + first.prefix(100))
+        let failures = Failures()
+        let store = try CertificateStore(folder.files) { failures.append($0) }
+        let lengths = 1..<second.trimmingCharacters(in: .newlines).count
+        for length in lengths {
+            try folder.replace(folder.files.authorities, first + second.prefix(length))
+            try #require(rejection(store.current().certificates) == nil, "\(length)")
+        }
+        #expect(failures.all == lengths.map { _ in "\(folder.files.authorities) ends within a certificate" })
+        try folder.replace(folder.files.authorities, first + "----- a comment -----\n")
+        #expect(rejection(store.current().certificates) == "x509: certificate signed by unknown authority")
+    }
+
     @Test func aKeyThatDoesNotMatchDelaysNoOtherChange() throws {
         let folder = try Folder(authorities: TestPEM.certificateA)
         let failures = Failures()
@@ -226,7 +243,9 @@ import X509
             store.current().number == 1
                 && store.current().certificates.server?.pem.chain == Bytes(text: TestPEM.certificateB))
         try folder.replace(folder.files.authorities, TestPEM.certificateB)
-        #expect(store.current().certificates.policy.clientAuthorities?.pem == Bytes(text: TestPEM.certificateB))
+        #expect(
+            try store.current().certificates.policy.clientAuthorities
+                == TrustedAuthorities(file: Bytes(text: TestPEM.certificateB)))
         // The same contents in a new file change nothing.
         try folder.replace(folder.files.key, TestPEM.keyB)
         #expect(store.current().number == 2)

@@ -2,6 +2,7 @@
 
 etcd 3.6.14 checks a certificate only during the handshake."""
 import contextlib
+import resource
 import ssl
 import time
 from pathlib import Path
@@ -14,6 +15,7 @@ from support.checks import check
 from support.http2_client import HTTP2Client
 from support.http_client import HTTPClient
 from support.ports import Certificates, SecureServer
+from support.servers import wait_until
 
 WATCH = "Watch/Watch"
 CLOSING_SECONDS = 10
@@ -101,3 +103,24 @@ def test_established_connections(change: str, tmp_path: Path) -> None:
             check(f"{change}: {name} is closed within {CLOSING_SECONDS} s", connection.is_closed_within(max(0.1, deadline - time.monotonic())), "it is open")
         for name, connection in remaining.items():
             check(f"{change}: {name} of another client continues", connection.works(), server.log_tail())
+
+
+def test_revocation_during_a_transient_failure(tmp_path: Path) -> None:
+    """The server cannot open the new list at first, and the file does not change again."""
+    certificates, revocations = Certificates(str(tmp_path)), str(tmp_path / "current.crl")
+    authority = certificates.authority
+    pair = authority.issue("excluded")
+    replace(authority.revoke(), revocations)
+    flags = ["--client-cert-auth", "--trusted-ca-file", authority.certificate, "--client-crl-file", revocations]
+    with SecureServer(certificates, flags, pair) as server, contextlib.closing(Watch(server.endpoint, certificates.context("h2", pair=pair))) as watch:
+        def failure_count() -> int:
+            return Path(server.log).read_text(encoding="utf-8").lower().count("current.crl: too many open files")
+
+        limits = resource.prlimit(server.process.pid, resource.RLIMIT_NOFILE)
+        resource.prlimit(server.process.pid, resource.RLIMIT_NOFILE, (0, limits[1]))
+        replace(authority.revoke("excluded"), revocations)
+        assert wait_until(failure_count, CLOSING_SECONDS), server.log_tail()
+        assert not watch.is_closed_within(2.5)
+        resource.prlimit(server.process.pid, resource.RLIMIT_NOFILE, limits)
+        check("the list applies once it is readable", watch.is_closed_within(CLOSING_SECONDS), "the connection is open")
+        check("the failure is logged once", failure_count() == 1, server.log_tail())

@@ -33,6 +33,15 @@ package enum PEM {
         return blocks
     }
 
+    /// Returns whether a text ends within a block, like a file that is being written.
+    package static func isTruncated(_ text: Bytes) -> Bool {
+        guard let line = text.split(separator: newline).last(where: { $0.first == dashes[0] }) else { return false }
+        let marker = trim(line, hasNewline: true)
+        return marker.starts(with: end)
+            ? marker.suffix(dashes.count) != dashes[...]
+            : marker.starts(with: begin) || marker.endIndex == text.endIndex
+    }
+
     /// Returns a block with lines of 64 characters.
     package static func encode(_ contents: Bytes, label: String) -> Bytes {
         let characters = Base64.encode(contents)

@@ -10,10 +10,22 @@ package struct RevocationList: Equatable, Sendable {
     /// Creates an empty list.
     package init() {}
 
-    /// Parses a list of version 1 or 2 in DER or PEM; nil if it is malformed.
+    /// Parses a list of version 1 or 2 in DER, or the lists of several authorities in PEM; nil if a list is malformed.
     package init?(file: Bytes) {
-        let block = file.first == DERTag.sequence.rawValue ? nil : PEM.blocks(in: file).first { $0.label == "X509 CRL" }
-        var reader = DERReader((block?.contents ?? file)[...])
+        let isDER = file.first == DERTag.sequence.rawValue
+        let lists = isDER ? [file] : PEM.blocks(in: file).filter { $0.label == "X509 CRL" }.map(\.contents)
+        guard !lists.isEmpty, isDER || !PEM.isTruncated(file) else { return nil }
+        for list in lists {
+            guard let entries = Self.entries(of: list) else { return nil }
+            serials.formUnion(entries)
+        }
+    }
+
+    /// Returns true if the list has the serial number of a certificate.
+    func contains(_ certificate: Certificate) -> Bool { serials.contains(certificate.serial) }
+
+    private static func entries(of list: Bytes) -> [ByteSlice]? {
+        var reader = DERReader(list[...])
         guard var outer = reader.nested(), var fields = outer.nested(), !fields.isAt(.integer) || fields.integer() == 1,
             let algorithm = fields.contents(.sequence), outer.contents(.sequence) == algorithm, outer.bits() != nil,
             DistinguishedName(&fields) != nil, CalendarTime.read(&fields) != nil
@@ -24,11 +36,8 @@ package struct RevocationList: Equatable, Sendable {
         guard let entries = fields.isAt(.sequence) ? fields.list(.sequence, Self.entry) : [],
             fields.skipOptional(.constructed(0))
         else { return nil }
-        serials = Set(entries)
+        return entries
     }
-
-    /// Returns true if the list has the serial number of a certificate.
-    func contains(_ certificate: Certificate) -> Bool { serials.contains(certificate.serial) }
 
     private static func entry(_ reader: inout DERReader) -> ByteSlice? {
         guard var fields = reader.nested(), var serial = fields.integerBytes(), CalendarTime.read(&fields) != nil,

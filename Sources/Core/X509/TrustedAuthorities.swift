@@ -32,9 +32,6 @@ package struct TrustedAuthorities: Equatable, Sendable {
 
     package var isEmpty: Bool { pool.certificates.isEmpty }
 
-    /// The certificates in PEM format.
-    package var pem: Bytes { pool.certificates.flatMap { PEM.encode($0.encoding, label: "CERTIFICATE") } }
-
     package static func == (left: TrustedAuthorities, right: TrustedAuthorities) -> Bool {
         left.areFromSystem == right.areFromSystem
             && left.pool.certificates.elementsEqual(right.pool.certificates) { $0.encoding == $1.encoding }

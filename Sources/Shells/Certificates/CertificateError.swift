@@ -16,6 +16,8 @@ package enum CertificateError: Error, Equatable, Sendable, CustomStringConvertib
     case mismatch
     /// A changed file of authorities contains no certificate.
     case noAuthorities(path: String)
+    /// A changed file of authorities ends within a certificate.
+    case truncated(path: String)
     /// A changed revocation list is missing or malformed.
     case unusableRevocations(reason: String)
 
@@ -32,6 +34,7 @@ package enum CertificateError: Error, Equatable, Sendable, CustomStringConvertib
         case .malformedKey: "tls: failed to parse private key"
         case .mismatch: "tls: private key does not match public key"
         case .noAuthorities(let path): "\(path) contains no certificate of an authority"
+        case .truncated(let path): "\(path) ends within a certificate"
         case .unusableRevocations(let reason): reason
         }
     }

@@ -1,4 +1,6 @@
 internal import Glibc
+internal import Platform
+internal import Primitives
 internal import Synchronization
 internal import X509
 
@@ -17,7 +19,13 @@ package final class CertificateStore: Sendable {
     private struct State {
         var version: Version
         var status: [FileStatus?]
+        /// The reasons why parts of these files are not in use, and the time of the next attempt on the monotonic clock.
+        var failures: [CertificateError] = []
+        var retryTime = UInt64.max
     }
+
+    /// Pause in nanoseconds before unusable files are read again. The cause can be transient, such as a lack of descriptors.
+    private static let retryNanoseconds: UInt64 = 1_000_000_000
 
     package let files: CertificateFiles
     private let state: Mutex<State>
@@ -46,14 +54,17 @@ package final class CertificateStore: Sendable {
         let (version, failures) = state.withLock { state -> (Version, [CertificateError]) in
             // The status is taken first, so that a change during the reading is noticed the next time.
             let status = Self.status(files)
-            if status == state.status { return (state.version, []) }
-            state.status = status
+            let isChanged = exchange(&state.status, with: status) != status
+            let now = RealClock().monotonicNanoseconds()
+            guard isChanged || now >= state.retryTime else { return (state.version, []) }
             var certificates = state.version.certificates
             let failures = certificates.reload(files)
             if certificates != state.version.certificates {
                 state.version = Version(number: state.version.number + 1, certificates: certificates)
             }
-            return (state.version, failures)
+            state.retryTime = failures.isEmpty ? .max : now + Self.retryNanoseconds
+            let previous = exchange(&state.failures, with: failures)
+            return (state.version, failures.filter { isChanged || !previous.contains($0) })
         }
         for failure in failures { reportFailure("\(failure)") }
         return version

@@ -62,7 +62,7 @@ package struct Certificates: Equatable, Sendable {
         }
         (server, client) = try Self.identities(files)
         policy = CertificatePolicy(clientAuthorities: nil, serverAuthorities: nil)
-        trust(try Self.authorities(files.authorities), files)
+        trust(try Self.authorities(files.authorities, acceptsTruncation: true), files)
         policy.revocations = Self.revocations(files.revocations)
         policy.allowedCommonNames = files.allowedCommonNames.map { Bytes(text: $0) }
         policy.allowedHosts = files.allowedHosts
@@ -73,7 +73,7 @@ package struct Certificates: Equatable, Sendable {
     /// Reads the files again, and returns the reasons why parts of them were not used.
     ///
     /// The identities, the authorities and the revocations are independent, so that a key that does not match delays no revocation.
-    /// Changes that would lock out all clients are not used. They usually result from a file that is being rewritten in place.
+    /// Changes that would lock out clients by accident are not used. They usually result from a file that is being rewritten in place.
     mutating func reload(_ files: CertificateFiles) -> [CertificateError] {
         var failures: [CertificateError] = []
         do {
@@ -82,7 +82,7 @@ package struct Certificates: Equatable, Sendable {
             failures.append(error)
         }
         do throws(CertificateError) {
-            let authorities = try Self.authorities(files.authorities)
+            let authorities = try Self.authorities(files.authorities, acceptsTruncation: false)
             if !files.authorities.isEmpty, authorities.isEmpty, policy.clientAuthorities?.isEmpty == false {
                 throw .noAuthorities(path: files.authorities)
             }
@@ -114,9 +114,14 @@ package struct Certificates: Equatable, Sendable {
     }
 
     /// Reads a file of authorities, or those of the system if the path is empty.
-    private static func authorities(_ path: String) throws(CertificateError) -> TrustedAuthorities {
+    ///
+    /// - Parameter acceptsTruncation: True to ignore an incomplete last certificate, like etcd.
+    private static func authorities(_ path: String, acceptsTruncation: Bool) throws(CertificateError)
+        -> TrustedAuthorities
+    {
         if path.isEmpty { return SystemAuthorities.all }
         let file = try read(path)
+        guard acceptsTruncation || !PEM.isTruncated(file) else { throw .truncated(path: path) }
         do {
             return try TrustedAuthorities(file: file)
         } catch {
