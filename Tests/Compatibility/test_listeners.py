@@ -6,6 +6,7 @@ import os
 import select
 import socket
 import ssl
+import subprocess
 import time
 from pathlib import Path
 from typing import Dict, Iterator, Optional, Sequence
@@ -21,6 +22,7 @@ from support.http_client import HTTPClient
 from support.names import name_server, system_file
 from support.ports import Certificates, SecureServer, free_endpoint, set_flag
 from support.servers import Server, free_port, wait_until
+from support.variants import der
 
 
 # Reserved capacity
@@ -114,6 +116,52 @@ def test_handshakes_that_announce_long_messages(port: str, tmp_path: Path) -> No
         check(f"2,000 of them on the {port} port need at most 120 MB of 512", megabytes <= 120 and not problem, f"{megabytes} MB {problem}")
 
 
+def expensive_certificate(algorithm: str) -> bytes:
+    """Returns a certificate with a compressed point. Its square root takes OpenSSL 0.4 s, because 2**640 divides the curve's prime minus one."""
+    prime = next(number for factor in range(2**15 + 1, 2**16, 2) if pow(3, (number := factor * 2**640 + 1) - 1, number) == 1)
+    point = b"\2" + next(x for x in range(2, 99) if pow(x**3 + x + 7, prime // 2, prime) == 1).to_bytes(82, "big")
+    curve = der.sequence(der.integer(1), der.sequence(der.oid("1.2.840.10045.1.1"), der.integer(prime)), der.sequence(der.octet_string(b"\1"), der.octet_string(b"\7")),
+                         der.octet_string(point), der.integer(101), der.integer(1))
+    key, signature = der.sequence(der.sequence(der.oid(algorithm), curve), der.bit_string(point)), der.sequence(der.oid("1.2.840.10045.4.3.2"))
+    validity = der.sequence(der.hours_from_now(-1), der.hours_from_now(1))
+    return der.sequence(der.sequence(der.integer(1), signature, der.sequence(), validity, der.sequence(), key), signature, der.bit_string(b""))
+
+
+CURVE_ALGORITHMS = {"EC": "1.2.840.10045.2.1", "SM2": "1.2.156.10197.1.301"}
+
+
+@pytest.mark.parametrize("algorithm", CURVE_ALGORITHMS)
+def test_expensive_curves_with_tls12(algorithm: str, tmp_path: Path) -> None:
+    certificates = Certificates(str(tmp_path))
+    context, output = certificates.context(), ssl.MemoryBIO()
+    context.maximum_version = ssl.TLSVersion.TLSv1_2
+    with contextlib.suppress(ssl.SSLWantReadError):
+        context.wrap_bio(ssl.MemoryBIO(), output, server_hostname="localhost").do_handshake()
+    message = handshake_records(11, vector(50 * vector(expensive_certificate(CURVE_ALGORITHMS[algorithm]), 3), 3))
+    with SecureServer(certificates, ["--peer-trusted-ca-file", certificates.authority.certificate]) as server:
+        start = server.cpu_seconds()
+        with socket.create_connection(("127.0.0.1", int(server.peer.split(":")[1])), 60) as connection:
+            connection.sendall(output.read() + message)
+            response = connection.makefile("rb").read()
+        seconds = server.cpu_seconds() - start
+        check("the alert bad certificate needs at most 0.5 s of CPU time", response.endswith(b"\2\x2a") and seconds <= 0.5, f"{seconds:.2f} s {response[-7:]}")
+
+
+def test_expensive_curves_with_tls13(tmp_path: Path) -> None:
+    """The client decodes the certificates too, so it sends few."""
+    certificates = Certificates(str(tmp_path))
+    pair, chain = certificates.authority.issue("client"), tmp_path / "chain.crt"
+    chain.write_text(Path(pair[0]).read_text(encoding="ascii") + 5 * ssl.DER_cert_to_PEM_cert(expensive_certificate(CURVE_ALGORITHMS["EC"])), encoding="ascii")
+    context = certificates.context()
+    context.set_ciphers("DEFAULT:@SECLEVEL=0")
+    context.load_cert_chain(chain, pair[1])
+    with SecureServer(certificates, ["--trusted-ca-file", certificates.authority.certificate], pair) as server:
+        start = server.cpu_seconds()
+        problem = failure(server.endpoint, "/version", context)
+        seconds = server.cpu_seconds() - start
+        check("the alert bad certificate needs at most 0.3 s of CPU time", "BAD_CERTIFICATE" in problem and seconds <= 0.3, f"{seconds:.2f} s {problem}")
+
+
 def test_crowd_of_handshakes(tmp_path: Path) -> None:
     """All handshakes are in progress at the same time."""
     certificates = Certificates(str(tmp_path))
@@ -131,6 +179,49 @@ def test_crowd_of_handshakes(tmp_path: Path) -> None:
         for connection in connections:
             poll.register(connection, select.POLLRDHUP)
         check("600 ordinary handshakes fit into a container with 512 MiB", not poll.poll(0), len(poll.poll(0)))
+
+
+@pytest.mark.parametrize("opening", [b"\x16", b"\x16\x03\x03" + vector(b"\1" + (131_000).to_bytes(3, "big")), b""], ids=["short", "long", "silent"])
+def test_flood_does_not_evict_a_handshake_of_another_address(opening: bytes, tmp_path: Path) -> None:
+    """The flood exceeds the memory for handshakes, or the descriptors if it is silent."""
+    certificates = Certificates(str(tmp_path))
+    server = SecureServer(certificates)
+    server.command[:0] = WITH_LITTLE_MEMORY if opening else WITH_FEW_DESCRIPTORS
+    with server, socket.create_connection(("127.0.0.1", int(server.peer.split(":")[1])), PATIENCE, ("127.0.0.2", 0)) as connection:
+        received, output = ssl.MemoryBIO(), ssl.MemoryBIO()
+        session = certificates.context().wrap_bio(received, output, server_hostname="localhost")
+
+        def complete(operation):
+            while True:
+                try:
+                    return operation()
+                except ssl.SSLWantReadError:
+                    connection.sendall(output.read())
+                    assert received.write(connection.recv(1 << 16)), "the server has closed the connection"
+
+        complete(session.do_handshake)  # the client's last message stays in `output`
+        with idle_connections(server, server.peer, 2500, opening):
+            session.write(OPENINGS["HTTP"])
+            assert complete(session.read).startswith(b"HTTP/1.1 200")
+
+
+def test_flood_does_not_evict_an_idle_connection_of_another_address() -> None:
+    with PlainServer() as server, HTTPClient(server.ports["metrics"], PATIENCE) as client:
+        client.connection.source_address = ("127.0.0.2", 0)
+        assert client.request("GET", "/livez")[0] == 200
+        with idle_connections(server, server.ports["metrics"], 1500, OPENINGS["HTTP"]):
+            assert client.request("GET", "/livez")[0] == 200
+
+
+def test_library_that_uses_openssl_first(tmp_path: Path) -> None:
+    """Martlet cannot count the memory of handshakes then. etcd has no such limit."""
+    source, library = tmp_path / "early.c", tmp_path / "early.so"
+    source.write_text("#include <openssl/crypto.h>\n__attribute__((constructor)) static void use(void) { OPENSSL_malloc(1); }\n")
+    subprocess.run(["clang", "-shared", "-fPIC", "-o", library, source, "-lcrypto"], check=True)
+    with contextlib.closing(SecureServer(Certificates(str(tmp_path)))) as server:
+        server.command[:0] = ["env", f"LD_PRELOAD={library}"]
+        server.launch()
+        assert server.process.wait(20) == 1 and "a preloaded library has used OpenSSL" in server.log_tail()
 
 
 # Addresses
@@ -257,6 +348,7 @@ REDIRECTIONS: Dict[str, str] = {
 
 
 def test_path_cleaning() -> None:
+    """The status is that of etcd 3.7.1, which is built with Go 1.26. Earlier versions of Go send 301."""
     with PlainServer() as server:
         for port, endpoint in server.ports.items():
             with HTTPClient(endpoint) as client:

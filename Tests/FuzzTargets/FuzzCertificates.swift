@@ -38,8 +38,10 @@ func fuzzCertificates(_ data: Bytes) {
         (files.certificate, files.key) = (input, input)
         read(files, bytes)
         _ = PrivateKey(der: bytes)
-    case 1: _ = RevocationList(file: bytes)
+    case 1: _ = (RevocationList(file: bytes), PEM.isTruncated(bytes))
     case 2:
+        for isTLS13 in [false, true] { _ = CertificateMessage.rejection(of: bytes, isTLS13: isTLS13) }
+        assertAlways(CertificateMessage.hidingCurves(in: bytes).count == bytes.count, "a message keeps its length")
         verify([bytes] + identity.chain, valid.policy)
         verifyAsTrusted([bytes], valid.policy)
     default:

@@ -27,6 +27,8 @@ final class TLSSession {
     private let party: CertificatePolicy.Party
     /// The other side's certificates and the decision about them; nil until they have arrived.
     private var verification: (credentials: Credentials, result: Result<CertificateIdentity, CertificateRejection>)?
+    /// The reason if the other side's certificates are malformed.
+    private var earlyRejection: CertificateRejection?
     /// Whether OpenSSL has waited for the socket since it last returned data.
     private var isStarved = false
     /// The result of the socket's last read if it was the end or an error.
@@ -51,6 +53,7 @@ final class TLSSession {
         unsafe BIO_set_data(transport, Unmanaged.passUnretained(self).toOpaque())
         unsafe BIO_set_init(transport, 1)
         unsafe SSL_set_bio(ssl, transport, transport)
+        if configuration.verifiesOtherSide { screenCertificates() }
         guard case .server(let host) = party else {
             unsafe SSL_set_accept_state(ssl)
             return
@@ -89,6 +92,7 @@ final class TLSSession {
             }
         }
         isStarved = false
+        unsafe SSL_set_msg_callback(ssl, nil)
         guard configuration.verifiesOtherSide else { return .complete(nil) }
         guard let (credentials, result) = verification.take(), case .success(let identity) = result else {
             return .failed(.tls("tls: the certificate was not verified"))
@@ -97,7 +101,24 @@ final class TLSSession {
         return .complete(identity)
     }
 
-    /// Decides about the other side's certificates. OpenSSL calls this instead of its own verification.
+    /// Keeps OpenSSL from decoding the expensive keys of malformed certificates (`CertificateMessage`).
+    ///
+    /// Only this callback precedes the decoding, and it cannot end the handshake. It therefore changes the message in OpenSSL's buffer,
+    /// and `verify` rejects the result with the usual alert.
+    private func screenCertificates() {
+        unsafe SSL_set_msg_callback(ssl) { isSent, _, contentType, start, count, ssl, _ in
+            let message = unsafe UnsafeMutableRawBufferPointer(start: .init(mutating: start), count: count)
+            guard isSent == 0, contentType == SSL3_RT_HANDSHAKE, unsafe message.first == UInt8(SSL3_MT_CERTIFICATE)
+            else { return }
+            let target = unsafe UnsafeMutableRawBufferPointer(rebasing: message.dropFirst(Int(SSL3_HM_HEADER_LENGTH)))
+            let (body, isTLS13) = unsafe (Bytes(target), SSL_version(ssl) == TLS1_3_VERSION)
+            guard let rejection = CertificateMessage.rejection(of: body, isTLS13: isTLS13) else { return }
+            unsafe TLSSession.owner(of: SSL_get_rbio(ssl)).earlyRejection = rejection
+            unsafe target.copyBytes(from: CertificateMessage.hidingCurves(in: body))
+        }
+    }
+
+    /// Decides about the other side's certificates, in place of OpenSSL's verification.
     static func verify(_ store: OpaquePointer?) -> Int32 {
         let ssl = unsafe OpaquePointer(X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx()))
         let session = unsafe owner(of: SSL_get_rbio(ssl))
@@ -110,7 +131,9 @@ final class TLSSession {
             }
         }
         let credentials = Credentials(chain: chain, party: session.party)
-        let result = session.configuration.identities.verify(credentials, unixSeconds: TLSContext.unixSeconds())
+        let result =
+            session.earlyRejection.map(Result.failure)
+            ?? session.configuration.identities.verify(credentials, unixSeconds: TLSContext.unixSeconds())
         session.verification = (credentials, result)
         if case .success = result { return 1 }
         // This error selects the alert `bad certificate`.
