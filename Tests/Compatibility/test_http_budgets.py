@@ -151,6 +151,28 @@ def test_connections_that_do_not_read() -> None:
         check("a probe replaces a connection that does not read", not problem, problem)
 
 
+def test_reset_streams_of_clients_that_do_not_read() -> None:
+    """Each response has a long header field, which libnghttp2 keeps until the socket accepts output."""
+    path = b"//" + b"[" * 680
+    first = b"\x44\x7f" + bytes([(len(path) - 127) % 128 + 128, (len(path) - 127) // 128]) + path  # adds `:path` to the table
+    opening = OPENINGS["gRPC"] + b"".join(
+        frame(HEADERS, END_HEADERS | END_STREAM, number, b"\x83\x86" + (first if number == 1 else b"\xbe")) + (frame(RST_STREAM, 0, number - 16, bytes(4)) if number > 16 else b"")
+        for number in range(1, 1980, 2))
+    with PlainServer() as server, contextlib.ExitStack() as stack:
+        for _ in range(60):
+            connection = stack.enter_context(socket.socket())
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1024)
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 1400)
+            connection.connect(("127.0.0.1", int(server.ports["metrics"].split(":")[1])))
+            connection.sendall(opening)
+        previous = -1.0
+        while (seconds := server.cpu_seconds()) > previous + 0.02:  # until the server is idle
+            previous = seconds
+            time.sleep(0.5)
+        megabytes = server.memory("RssAnon") >> 20
+        check("60 connections with 1,000 reset streams need at most 40 MB", megabytes <= 40, f"{megabytes} MB")
+
+
 def test_probes_beside_watches_of_the_gateway(tmp_path: Path) -> None:
     certificates = Certificates(str(tmp_path))
     with SecureServer(certificates) as server, HTTP2Client(server.endpoint, certificates.context("h2")) as client:

@@ -22,6 +22,12 @@ import Testing
         }
     }
 
+    @Test(arguments: [(2047, 307), (2048, 414)]) func redirectionsAreShort(length: Int, status: Int) throws {
+        let request = try #require(HTTPRequest(method: "POST", target: "//" + String(repeating: "a", count: length)))
+        let result = if case .response(let response) = table.match(request) { response.status } else { 200 }
+        #expect(result == status)
+    }
+
     @Test func aSubtreeWithoutSlashIsRedirected() {
         #expect(match("/c") == "307 Location: /c/")
         guard case .response(let get) = table.match(HTTPRequest(method: "GET", path: "/c")),

@@ -37,6 +37,7 @@ package struct HTTPResponse: Hashable, Sendable {
         case 410: "Gone"
         case 412: "Precondition Failed"
         case 413: "Request Entity Too Large"
+        case 414: "Request URI Too Long"
         case 421: "Misdirected Request"
         case 429: "Too Many Requests"
         case 431: "Request Header Fields Too Large"
@@ -65,8 +66,12 @@ extension HTTPResponse {
         error(405, "Method Not Allowed", fields: allowed.map { [HTTPField("Allow", $0)] } ?? [])
     }
 
+    /// Maximum length in bytes of the target of a redirection. No budget counts the header fields of unread responses.
+    private static var maxLocationByteCount: Int { 2048 }
+
     /// The redirection of Go's `ServeMux` to the canonical form of a path.
     static func redirect(to target: String, method: String) -> HTTPResponse {
+        guard target.utf8.count <= maxLocationByteCount else { return invalidRequest(414) }
         let location = HTTPField("Location", target)
         guard method == "GET" || method == "HEAD" else { return HTTPResponse(307, fields: [location]) }
         let entities = [("&", "&amp;"), ("<", "&lt;"), (">", "&gt;"), ("\"", "&#34;"), ("'", "&#39;")]

@@ -4,7 +4,7 @@ internal import NIOCore
 internal import NIOHTTP1
 internal import Primitives
 
-/// Serves a connection with HTTP/2. Each stream is a channel with its own `HTTPConnection`. Used only on its event loop.
+/// Serves a connection with HTTP/2. Each stream is a channel with an `HTTPConnection`. Used only on its event loop.
 final class HTTP2Connection: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
@@ -26,6 +26,8 @@ final class HTTP2Connection: ChannelDuplexHandler {
     private var streams: [Int32: HTTP2Stream] = [:]
     /// The input that waits for the connection's next turn; nil if there is none.
     private var input: ByteBuffer?
+    /// Whether the next turn waits until the channel is writable.
+    private var isBlocked = false
     private var hasHadStream = false
     private var isReadPending = false
     private var isProcessing = false
@@ -85,9 +87,13 @@ final class HTTP2Connection: ChannelDuplexHandler {
         receive()
     }
 
-    /// Processes the input of one turn, and schedules the next one.
+    /// Processes the input of one turn, and schedules the next turn.
+    ///
+    /// The input waits while the client does not read. libnghttp2 would keep the unsent header fields of any number of reset streams.
     private func receive() {
-        guard let context, !isClosing, var bytes = input.take() else { return }
+        guard let context, !isClosing else { return }
+        isBlocked = !context.channel.isWritable
+        guard !isBlocked, var bytes = input.take() else { return }
         switch session.receive(&bytes) {
         case .failed: return context.close(promise: nil)
         case .consumed: break
@@ -107,6 +113,9 @@ final class HTTP2Connection: ChannelDuplexHandler {
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
         process()
+        if context.channel.isWritable, exchange(&isBlocked, with: false) {
+            context.eventLoop.assumeIsolated().execute { self.receive() }
+        }
         if isReadPending { read(context: context) }
     }
 
