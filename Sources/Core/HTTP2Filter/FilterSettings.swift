@@ -24,7 +24,7 @@ package struct FilterSettings: Sendable {
     /// Number of calls of all connections that may wait in the core for their first message. Further ones wait in the filter, which
     /// needs a fiftieth of the memory.
     package var maxSilentCallCount = 1000
-    /// Number of calls of one connection that may wait in the filter. Further ones are refused.
+    /// Number of calls of one connection that may wait in the filter. Further calls receive REFUSED_STREAM.
     package var maxDeferredCallCount = 50_000
     /// Length in bytes of the incomplete header blocks of all connections. Above it, a block that exceeds `maxPlainHeaderByteCount`
     /// closes its connection.

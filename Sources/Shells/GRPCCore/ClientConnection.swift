@@ -229,7 +229,7 @@ final class ClientConnection {
     private func expire() {
         timer = nil
         let now = Poller.time()
-        // Input that has not had its turn may be the response to a ping.
+        // Unread input may be the response to a ping.
         if !isQueued { filter.tick(now: now) }
         if case .lingering(let deadline, let earlierCount) = phase, now >= deadline {
             // The server's own timeout ends a shutdown.

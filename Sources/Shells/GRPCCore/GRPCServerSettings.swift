@@ -17,7 +17,7 @@ package struct GRPCServerSettings: Sendable {
     package var minReadBytesPerSecond = 1e6
     /// Time in nanoseconds that a client has to read a response with lent memory, in addition to the time for its size.
     package var loanTimeoutNanoseconds: UInt64 = 300_000_000_000
-    /// Time in nanoseconds after which a `poll` takes no further requests, so that the owner's work has its turn.
+    /// Time in nanoseconds after which a `poll` takes no further requests, so that the owner's work continues.
     package var turnNanoseconds: UInt64 = 2_000_000
     /// Waiting time in nanoseconds of a unary call before its cancellation is watched.
     ///

@@ -18,7 +18,7 @@ struct UnreadResponses {
         self.readTime = readTime
     }
 
-    /// Returns whether there is room for a response. One that exceeds the limit on its own fits while there are no others.
+    /// Returns whether there is room for a response. A single response may exceed the limit.
     func fits(_ count: Int) -> Bool { byteCount == 0 || byteCount + count <= maxByteCount }
 
     /// Removes overdue responses until a new one fits, and returns their connections.
