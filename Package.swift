@@ -419,9 +419,8 @@ let package = Package(
         tests(
             of: "Edge",
             [
-                "CPlatform", "Certificates", "Environment", "HTTP2Filter", "HTTPMessages", "Platform", "Primitives",
-                "RawSockets",
-                "X509", .product(name: "NIOCore", package: "swift-nio"),
+                "COpenSSL", "CPlatform", "Certificates", "Environment", "HTTP2Filter", "HTTPMessages", "Platform",
+                "Primitives", "RawSockets", "X509", .product(name: "NIOCore", package: "swift-nio"),
             ]),
         tests(of: "SimulatedPlatform", ["Environment", "Primitives"]),
         tests(

@@ -1,7 +1,9 @@
+import COpenSSL
 import Certificates
 import Glibc
 import Primitives
 import Testing
+import X509
 
 @testable import Edge
 
@@ -114,6 +116,65 @@ import Testing
         server.write("response")
         try client.expect("response")
         #expect(server.failure == nil)
+    }
+
+    @Test(arguments: [16, 17]) func keyUpdatesAreLimited(count: Int) throws {
+        let (client, server) = try connect(.tls13)
+        let ssl = try #require(client.connection.tls?.ssl)
+        // The socket sends all records together.
+        for _ in 0..<count {
+            #expect(SSL_key_update(ssl, SSL_KEY_UPDATE_NOT_REQUESTED) == 1 && SSL_do_handshake(ssl) == 1)
+        }
+        client.write("!")
+        try server.poller.run { server.received.count > TestPort.request.utf8.count || server.hasEnded }
+        #expect(server.failure == (count > 16 ? .tls("tls: too many unexpected messages") : nil))
+    }
+
+    @Test func shortRecordsTakeSeveralReads() throws {
+        let (client, server) = try connect(.tls13)
+        let ssl = try #require(client.connection.tls?.ssl)
+        server.isReading = false
+        SocketOptions.set(server.connection.socket.descriptor, SOL_SOCKET, SO_RCVBUF, 1 << 20)
+        let bytes = pattern(count: 20_000)
+        for byte in bytes { #expect(SSL_write(ssl, [byte], 1) == 1) }
+        var counts: [Int] = []
+        try server.poller.run {
+            while server.connection.mayHaveInput,
+                case .bytes(let count) = server.connection.read(into: server.poller.readBuffer)
+            {
+                counts.append(count)
+            }
+            client.connection.flush()
+            return counts.reduce(0, +) == bytes.count
+        }
+        // Each record has 23 bytes.
+        #expect(counts.allSatisfy { $0 < 4000 }, "\(counts)")
+    }
+
+    /// OpenSSL skips any number of empty records after a ClientHello that announces early data.
+    @Test func ignoredRecordsTakeSeveralSteps() throws {
+        let (client, server) = try #require(Connection.pair())
+        let (clientTLS, serverTLS) = (try TestTLS(.client), try TestTLS(.server))
+        client.tls = TLSSession(clientTLS.context, socket: client.socket, party: .server(host: nil))
+        server.tls = TLSSession(serverTLS.context, socket: server.socket, party: .client(address: nil))
+        _ = client.tls?.continueHandshake()
+        var hello = Bytes(repeating: 0, count: 4096)
+        hello.removeLast(hello.count - recv(server.socket.descriptor, &hello, hello.count, 0))
+        let suitesOffset = 44 + Int(hello[43])
+        // Extends the record, the message and its extensions.
+        for offset in [3, 7, suitesOffset + 2 + Int(hello[suitesOffset + 1]) + 2] {
+            let length = Int(hello[offset]) << 8 + Int(hello[offset + 1]) + 4
+            (hello[offset], hello[offset + 1]) = (UInt8(length >> 8), UInt8(length & 255))
+        }
+        let input = hello + [0, 42, 0, 0] + repeatElement([23, 3, 3, 0, 0], count: 24_000).joined()
+        input.withUnsafeBytes { client.socket.write($0) }
+        try #require(client.unsentByteCount == 0)
+        for hasInput in [true, false] {
+            guard case .inProgress? = server.tls?.continueHandshake() else {
+                return _ = Issue.record("the handshake ended")
+            }
+            #expect(server.mayHaveInput == hasInput)
+        }
     }
 
     @Test(arguments: [Security.tls12, .tls13])

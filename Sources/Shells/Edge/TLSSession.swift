@@ -19,8 +19,13 @@ final class TLSSession {
     private static let recordByteCount = 16_384
     /// Size in bytes of the encrypted output after which it is sent, although more follows.
     private static let flushByteCount = 3 * recordByteCount
+    /// Maximum number of the socket's reads in a turn, which suffices for 64 KiB of data. OpenSSL would otherwise not return as long
+    /// as records without data arrive.
+    private static let maxReadCount = 5
+    /// Maximum number of messages such as key updates in a turn after the handshake. Go permits as many between two records with data.
+    private static let maxMessageCount = 16
 
-    private let ssl: OpaquePointer
+    let ssl: OpaquePointer
     private let socket: Socket
     private let context: TLSContext
     private let configuration: TLSConfiguration
@@ -29,6 +34,8 @@ final class TLSSession {
     private var verification: (credentials: Credentials, result: Result<CertificateIdentity, CertificateRejection>)?
     /// The reason if the other side's certificates are malformed.
     private var earlyRejection: CertificateRejection?
+    /// The work of the current call of `read` or `continueHandshake`.
+    private var turn = (readCount: 0, messageCount: 0)
     /// Whether OpenSSL has waited for the socket since it last returned data.
     private var isStarved = false
     /// The result of the socket's last read if it was the end or an error.
@@ -53,7 +60,11 @@ final class TLSSession {
         unsafe BIO_set_data(transport, Unmanaged.passUnretained(self).toOpaque())
         unsafe BIO_set_init(transport, 1)
         unsafe SSL_set_bio(ssl, transport, transport)
-        if configuration.verifiesOtherSide { screenCertificates() }
+        unsafe SSL_set_msg_callback(ssl) { isSent, _, contentType, start, count, ssl, _ in
+            guard isSent == 0, contentType == SSL3_RT_HANDSHAKE else { return }
+            let message = unsafe UnsafeMutableRawBufferPointer(start: .init(mutating: start), count: count)
+            unsafe TLSSession.owner(of: SSL_get_rbio(ssl)).received(message)
+        }
         guard case .server(let host) = party else {
             unsafe SSL_set_accept_state(ssl)
             return
@@ -78,6 +89,7 @@ final class TLSSession {
     /// Continues the handshake with the socket's input.
     func continueHandshake() -> Handshake {
         ERR_clear_error()
+        turn = (0, 0)
         let balance = martlet_openssl_balance()
         let outcome = unsafe SSL_do_handshake(ssl)
         handshakeByteCount += martlet_openssl_balance() - balance
@@ -92,7 +104,6 @@ final class TLSSession {
             }
         }
         isStarved = false
-        unsafe SSL_set_msg_callback(ssl, nil)
         guard configuration.verifiesOtherSide else { return .complete(nil) }
         guard let (credentials, result) = verification.take(), case .success(let identity) = result else {
             return .failed(.tls("tls: the certificate was not verified"))
@@ -101,21 +112,18 @@ final class TLSSession {
         return .complete(identity)
     }
 
-    /// Keeps OpenSSL from decoding the expensive keys of malformed certificates (`CertificateMessage`).
+    /// Counts a message of the handshake protocol, and hides the expensive keys of malformed certificates (`CertificateMessage`).
     ///
     /// Only this callback precedes the decoding, and it cannot end the handshake. It therefore changes the message in OpenSSL's buffer,
     /// and `verify` rejects the result with the usual alert.
-    private func screenCertificates() {
-        unsafe SSL_set_msg_callback(ssl) { isSent, _, contentType, start, count, ssl, _ in
-            let message = unsafe UnsafeMutableRawBufferPointer(start: .init(mutating: start), count: count)
-            guard isSent == 0, contentType == SSL3_RT_HANDSHAKE, unsafe message.first == UInt8(SSL3_MT_CERTIFICATE)
-            else { return }
-            let target = unsafe UnsafeMutableRawBufferPointer(rebasing: message.dropFirst(Int(SSL3_HM_HEADER_LENGTH)))
-            let (body, isTLS13) = unsafe (Bytes(target), SSL_version(ssl) == TLS1_3_VERSION)
-            guard let rejection = CertificateMessage.rejection(of: body, isTLS13: isTLS13) else { return }
-            unsafe TLSSession.owner(of: SSL_get_rbio(ssl)).earlyRejection = rejection
-            unsafe target.copyBytes(from: CertificateMessage.hidingCurves(in: body))
-        }
+    private func received(_ message: UnsafeMutableRawBufferPointer) {
+        turn.messageCount += 1
+        guard unsafe message.first == UInt8(SSL3_MT_CERTIFICATE) else { return }
+        let target = unsafe UnsafeMutableRawBufferPointer(rebasing: message.dropFirst(Int(SSL3_HM_HEADER_LENGTH)))
+        let (body, isTLS13) = unsafe (Bytes(target), SSL_version(ssl) == TLS1_3_VERSION)
+        guard let rejection = CertificateMessage.rejection(of: body, isTLS13: isTLS13) else { return }
+        earlyRejection = rejection
+        unsafe target.copyBytes(from: CertificateMessage.hidingCurves(in: body))
     }
 
     /// Decides about the other side's certificates, in place of OpenSSL's verification.
@@ -150,23 +158,33 @@ final class TLSSession {
         // `SSL_get_error` would report an error that other code has left on this thread.
         if ERR_peek_error() != 0 { ERR_clear_error() }
         var total = 0
+        turn = (0, 0)
         while inputEnd == nil, total < buffer.count, socket.mayHaveInput || mayHaveInput {
             isStarved = false
             let unsentCount = socket.unsentByteCount
             let count = unsafe SSL_read(ssl, buffer.baseAddress?.advanced(by: total), Int32(buffer.count - total))
             if count <= 0 { inputEnd = end(after: count) }
             if socket.unsentByteCount > unsentCount { replied(after: unsentCount) }
-            // A record without data also ends the read, so that a flood of such records cannot occupy the thread.
+            if turn.messageCount > Self.maxMessageCount { inputEnd = .failed(Self.flood) }
             guard count > 0 else { break }
             total += Int(count)
         }
         return total > 0 ? .bytes(total) : inputEnd ?? .wouldBlock
     }
 
+    private static var flood: NetworkError { .tls("tls: too many unexpected messages") }
+
+    /// Reads from the socket for OpenSSL, unless the turn is over. `Socket.mayHaveInput` then causes another turn.
+    private func readSocket(into buffer: UnsafeMutableRawBufferPointer) -> Connection.Input {
+        guard turn.readCount < Self.maxReadCount, turn.messageCount <= Self.maxMessageCount else { return .wouldBlock }
+        turn.readCount += 1
+        return unsafe socket.read(into: buffer)
+    }
+
     /// Limits the alerts for a client that does not read them.
     private func replied(after unsentCount: Int) {
         replyByteCount = (unsentCount == 0 ? 0 : replyByteCount) + socket.unsentByteCount - unsentCount
-        if replyByteCount > Self.recordByteCount { inputEnd = .failed(.tls("tls: too many unexpected messages")) }
+        if replyByteCount > Self.recordByteCount { inputEnd = .failed(Self.flood) }
         socket.flush()
     }
 
@@ -245,7 +263,7 @@ final class TLSSession {
         let method = unsafe BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "martlet")
         unsafe BIO_meth_set_read(method) { transport, start, capacity in
             let session = unsafe TLSSession.owner(of: transport)
-            let input = unsafe session.socket.read(
+            let input = unsafe session.readSocket(
                 into: UnsafeMutableRawBufferPointer(start: start, count: Int(capacity)))
             unsafe BIO_clear_flags(transport, martlet_bio_retry_read)
             switch input {
