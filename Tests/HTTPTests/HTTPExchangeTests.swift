@@ -70,6 +70,19 @@ import Testing
         }
     }
 
+    @Test(arguments: ["GET /version HTTP/1.1\r\nHost: x\r\n\r\n", "GE", "\0"])
+    func theEndOfAClientIsReportedAfterFurtherInput(input: String) throws {
+        var settings = HTTPServerSettings()
+        settings.requestTimeoutMilliseconds = 1000
+        try withServer(settings) { server in
+            let client = server.client()
+            client.write(request + input)
+            _ = try exchange(server, 1)
+            client.close()
+            #expect(wait { server.events.value == [.closed] && server.http.isDrained })
+        }
+    }
+
     @Test func aSlowClientDelaysTheNextPart() throws {
         try withServer { server in
             let client = RawConnection(port: server.port, receiveBufferByteCount: 4096)

@@ -30,6 +30,9 @@ class BaseChannel: Channel, ChannelCore, @unchecked Sendable {
     /// Size in bytes of the output that has not been sent.
     var unsentByteCount: Int { unreachable("a subclass has the output") }
 
+    /// Whether the other side has ended its output. Input may be left.
+    var hasHungUp: Bool { false }
+
     func read0() {}
     func write0(_ data: NIOAny, promise: EventLoopPromise<Void>?) { unreachable("a subclass writes") }
     func flush0() {}

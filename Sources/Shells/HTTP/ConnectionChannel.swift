@@ -48,6 +48,8 @@ final class ConnectionChannel: BaseChannel, @unchecked Sendable {
 
     override var unsentByteCount: Int { queuedByteCount + connection.unsentByteCount }
 
+    override var hasHungUp: Bool { connection.hasHungUp }
+
     /// Size in bytes of the output that the other side has not acknowledged.
     var undeliveredByteCount: Int { queuedByteCount + connection.undeliveredByteCount }
 

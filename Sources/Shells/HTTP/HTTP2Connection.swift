@@ -82,9 +82,16 @@ final class HTTP2Connection: ChannelDuplexHandler {
     // MARK: Input
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard input == nil else { return _ = input?.writeImmutableBuffer(unwrapInboundIn(data)) }
-        input = unwrapInboundIn(data)
-        receive()
+        let bytes = unwrapInboundIn(data)
+        guard let heldCount = input?.readableBytes else {
+            input = bytes
+            return receive()
+        }
+        // After the client's FIN, the channel reads the whole receive buffer without a request.
+        guard heldCount + bytes.readableBytes <= InputChunker.maxHeldByteCount else {
+            return context.close(promise: nil)
+        }
+        input?.writeImmutableBuffer(bytes)
     }
 
     /// Processes the input of one turn, and schedules the next turn.

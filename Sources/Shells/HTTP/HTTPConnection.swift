@@ -195,7 +195,9 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         timer = context.eventLoop.assumeIsolated().scheduleTask(deadline: waitStart + limit) { [weak self] in
             guard let self, let context = self.context else { return }
             switch state {
-            case .responding, .streaming, .exchanging: waitStart = .now()
+            // The end of the input can wait behind a pipelined request, which a response without an end never releases.
+            case .streaming, .exchanging: if (context.channel as? BaseChannel)?.hasHungUp != true { waitStart = .now() }
+            case .responding: waitStart = .now()
             case .reading where isReceiverBehind: waitStart = .now()
             default: if output.update(context.channel) { waitStart = .now() }
             }

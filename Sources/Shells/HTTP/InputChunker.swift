@@ -13,7 +13,7 @@ final class InputChunker: ChannelDuplexHandler {
     typealias OutboundIn = NIOAny
 
     /// Size in bytes of the waiting input above which the connection is closed. A requested read returns less than half as much.
-    private static let maxHeldByteCount = 192 << 10
+    static let maxHeldByteCount = 192 << 10
 
     private let chunkByteCount: Int
     private var held: Deque<ByteBuffer> = []
