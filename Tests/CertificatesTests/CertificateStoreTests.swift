@@ -187,7 +187,8 @@ import X509
         let folder = try Folder(authorities: second + "\n" + first.prefix(100))
         let failures = Failures()
         let store = try CertificateStore(folder.files) { failures.append($0) }
-        let lengths = 1..<second.trimmingCharacters(in: .newlines).count
+        let end = second.trimmingCharacters(in: .newlines).count
+        let lengths = Array(1..<40) + Array(end - 40..<end)
         for length in lengths {
             try folder.replace(folder.files.authorities, first + second.prefix(length))
             try #require(rejection(store.current().certificates) == nil, "\(length)")

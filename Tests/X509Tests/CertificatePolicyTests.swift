@@ -86,6 +86,7 @@ import Testing
         let empty = sequence(sequence(encode(1), root.algorithm, root.subject, time), root.algorithm, [3, 1, 0])
         let both = [empty, file].flatMap { PEM.encode($0, label: "X509 CRL") }
         #expect(RevocationList(file: both) == list && RevocationList(file: both.dropLast(40)) == nil)
+        #expect(RevocationList(file: both.prefix(40) + Bytes(text: "!") + both.dropFirst(40)) == nil)
         #expect(RevocationList(file: file.dropLast()) == nil && RevocationList(file: root.selfSigned) == nil)
         var policy = try CertificatePolicy(trusting: root.selfSigned)
         policy.revocations = .list(list)

@@ -39,7 +39,7 @@ package enum PEM {
         let marker = trim(line, hasNewline: true)
         return marker.starts(with: end)
             ? marker.suffix(dashes.count) != dashes[...]
-            : marker.starts(with: begin) || marker.endIndex == text.endIndex
+            : marker.starts(with: begin) || line.endIndex == text.endIndex
     }
 
     /// Returns a block with lines of 64 characters.

@@ -7,6 +7,8 @@ struct PathSearch {
     private static let maxIssuerCount = 100
     /// The limit on comparisons of a name with a constraint, which Go had until 1.25.
     private static let maxComparisonCount = 250_000
+    /// Length in bytes after which a name of an unverified certificate is cut off in a rejection.
+    private static let maxLoggedByteCount = 256
 
     private let authorities: TrustedAuthorities
     private let intermediates: CertificatePool
@@ -52,7 +54,7 @@ struct PathSearch {
             if issuer.isRepeated(in: path) { continue }
             let key = { [authorities] in isTrusted ? authorities.keys[index] : ImportedKey(issuer.publicKey) }
             if let reason = Self.signatureFailure(of: last, by: issuer, key: key) {
-                let name = issuer.subject.commonName[...].printable
+                let name = issuer.subject.commonName.prefix(Self.maxLoggedByteCount).printable
                 hint = hint ?? "\"\(reason)\" while trying to verify candidate authority certificate \"\(name)\""
                 continue
             }

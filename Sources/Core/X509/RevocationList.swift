@@ -4,6 +4,8 @@ package import Primitives
 ///
 /// etcd ignores the issuer, the signature and the dates (etcd v3.6 `client/pkg/transport/listener_tls.go`, `checkCRL`).
 package struct RevocationList: Equatable, Sendable {
+    private static let marker = Bytes(text: "-----BEGIN X509 CRL")
+
     /// Absolute values without leading zeros.
     private var serials: Set<ByteSlice> = []
 
@@ -14,7 +16,9 @@ package struct RevocationList: Equatable, Sendable {
     package init?(file: Bytes) {
         let isDER = file.first == DERTag.sequence.rawValue
         let lists = isDER ? [file] : PEM.blocks(in: file).filter { $0.label == "X509 CRL" }.map(\.contents)
-        guard !lists.isEmpty, isDER || !PEM.isTruncated(file) else { return nil }
+        // `PEM` skips damaged blocks, whose revocations would be lost.
+        let isComplete = isDER || lists.count == file.ranges(of: Self.marker).count && !PEM.isTruncated(file)
+        guard !lists.isEmpty, isComplete else { return nil }
         for list in lists {
             guard let entries = Self.entries(of: list) else { return nil }
             serials.formUnion(entries)
