@@ -10,12 +10,14 @@ from typing import Dict, Tuple, Union
 
 import pytest
 
+from support.capacity import failure
 from support.certificates import Authority, replace
 from support.checks import check
 from support.http2_client import HTTP2Client
 from support.http_client import HTTPClient
 from support.ports import Certificates, SecureServer
 from support.servers import wait_until
+from support.variants import der
 
 WATCH = "Watch/Watch"
 CLOSING_SECONDS = 10
@@ -124,3 +126,20 @@ def test_revocation_during_a_transient_failure(tmp_path: Path) -> None:
         resource.prlimit(server.process.pid, resource.RLIMIT_NOFILE, limits)
         check("the list applies once it is readable", watch.is_closed_within(CLOSING_SECONDS), "the connection is open")
         check("the failure is logged once", failure_count() == 1, server.log_tail())
+
+
+def test_revocation_beside_a_certificate_that_openssl_rejects(tmp_path: Path) -> None:
+    """Go's parser ignores a further field at the end of a certificate."""
+    certificates, revocations = Certificates(str(tmp_path)), str(tmp_path / "current.crl")
+    authority = certificates.authority
+    permitted, excluded = authority.issue("permitted"), authority.issue("excluded")
+    replace(authority.revoke(), revocations)
+    flags = ["--client-cert-auth", "--trusted-ca-file", authority.certificate, "--client-crl-file", revocations]
+    with SecureServer(certificates, flags, permitted) as server, contextlib.closing(Watch(server.endpoint, certificates.context("h2", pair=excluded))) as watch:
+        path = Path(certificates.certificate)
+        fields = ssl.PEM_cert_to_DER_cert(path.read_text(encoding="ascii"))[4:]
+        path.write_bytes(ssl.DER_cert_to_PEM_cert(der.sequence(fields, b"\5\0")).encode())
+        replace(authority.revoke("excluded"), revocations)
+        check("the revoked client is closed", watch.is_closed_within(CLOSING_SECONDS), server.log_tail())
+        problems = [failure(server.endpoint, "/version", certificates.context(pair=pair)) for pair in (permitted, excluded)]
+        check("only the other client can connect, with the server's previous certificate", not problems[0] and problems[1], problems)

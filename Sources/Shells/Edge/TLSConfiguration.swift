@@ -32,20 +32,25 @@ final class TLSConfiguration: @unchecked Sendable {
 
     let pointer: OpaquePointer
     let version: CertificateStore.Version
+    /// The certificate of this program; nil if it has none.
+    let identity: Certificates.Identity?
     let identities: RecentIdentities
     /// Whether a handshake requires that the policy has accepted the other side's certificates.
     let verifiesOtherSide: Bool
 
-    init(_ version: CertificateStore.Version, of store: CertificateStore, role: TLSContext.Role) throws(NetworkError) {
+    /// - Parameter identity: A certificate that replaces the version's certificate.
+    init(
+        _ version: CertificateStore.Version, of store: CertificateStore, role: TLSContext.Role,
+        identity: Certificates.Identity? = nil
+    ) throws(NetworkError) {
         guard let pointer = unsafe SSL_CTX_new(TLS_method()) else { throw Self.failure() }
         unsafe self.pointer = pointer
         self.version = version
+        self.identity = identity ?? (role == .client ? version.certificates.client : version.certificates.server)
         identities = RecentIdentities(of: version.certificates.policy)
         verifiesOtherSide = role == .client || store.requiresClientCertificate
         try configure(store.files.protocols)
-        if let identity = role == .client ? version.certificates.client : version.certificates.server {
-            try use(identity)
-        }
+        if let identity = self.identity { try use(identity) }
         let mode = verifiesOtherSide ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT : SSL_VERIFY_NONE
         unsafe SSL_CTX_set_verify(pointer, mode, nil)
         unsafe SSL_CTX_set_cert_verify_callback(pointer, { store, _ in unsafe TLSSession.verify(store) }, nil)

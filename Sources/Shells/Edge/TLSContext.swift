@@ -55,7 +55,7 @@ package final class TLSContext: Sendable {
 
     static func unixSeconds() -> Int64 { RealClock().unixNanoseconds() / 1_000_000_000 }
 
-    /// Returns the configuration for a new connection. If OpenSSL does not support changed certificates, it has the previous ones.
+    /// Returns the configuration for a new connection. If OpenSSL does not support a changed certificate, only the policy changes.
     func current() -> TLSConfiguration {
         let version = store.current()
         let (configuration, failure) = state.withLock { state -> (TLSConfiguration, NetworkError?) in
@@ -65,6 +65,9 @@ package final class TLSContext: Sendable {
                 state.configuration = try TLSConfiguration(version, of: store, role: role)
                 return (state.configuration, nil)
             } catch {
+                let previous = state.configuration
+                state.configuration =
+                    (try? TLSConfiguration(version, of: store, role: role, identity: previous.identity)) ?? previous
                 return (state.configuration, error)
             }
         }
