@@ -130,6 +130,17 @@ import X509
         #expect(server.failure == (count > 16 ? .tls("tls: too many unexpected messages") : nil))
     }
 
+    @Test func keyUpdatesBetweenDataAreNotLimited() throws {
+        let (client, server) = try connect(.tls13)
+        let ssl = try #require(client.connection.tls?.ssl)
+        let bytes = pattern(count: 100)
+        for byte in bytes {
+            #expect(SSL_key_update(ssl, SSL_KEY_UPDATE_NOT_REQUESTED) == 1 && SSL_write(ssl, [byte], 1) == 1)
+        }
+        client.connection.flush()
+        try server.expect(Bytes(text: TestPort.request) + bytes)
+    }
+
     @Test func shortRecordsTakeSeveralReads() throws {
         let (client, server) = try connect(.tls13)
         let ssl = try #require(client.connection.tls?.ssl)

@@ -22,7 +22,7 @@ final class TLSSession {
     /// Maximum number of the socket's reads in a turn, which suffices for 64 KiB of data. OpenSSL would otherwise not return as long
     /// as records without data arrive.
     private static let maxReadCount = 5
-    /// Maximum number of messages such as key updates in a turn after the handshake. Go permits as many between two records with data.
+    /// Maximum number of messages such as key updates between two records with data, as in Go. A turn ends after as many.
     private static let maxMessageCount = 16
 
     let ssl: OpaquePointer
@@ -159,13 +159,15 @@ final class TLSSession {
         if ERR_peek_error() != 0 { ERR_clear_error() }
         var total = 0
         turn = (0, 0)
-        while inputEnd == nil, total < buffer.count, socket.mayHaveInput || mayHaveInput {
+        while inputEnd == nil, total < buffer.count, turn.messageCount <= Self.maxMessageCount,
+            socket.mayHaveInput || mayHaveInput
+        {
             isStarved = false
-            let unsentCount = socket.unsentByteCount
+            let (unsentCount, messageCount) = (socket.unsentByteCount, turn.messageCount)
             let count = unsafe SSL_read(ssl, buffer.baseAddress?.advanced(by: total), Int32(buffer.count - total))
             if count <= 0 { inputEnd = end(after: count) }
             if socket.unsentByteCount > unsentCount { replied(after: unsentCount) }
-            if turn.messageCount > Self.maxMessageCount { inputEnd = .failed(Self.flood) }
+            if turn.messageCount - messageCount > Self.maxMessageCount { inputEnd = .failed(Self.flood) }
             guard count > 0 else { break }
             total += Int(count)
         }
