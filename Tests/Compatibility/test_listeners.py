@@ -213,6 +213,20 @@ def test_flood_does_not_evict_an_idle_connection_of_another_address() -> None:
             assert client.request("GET", "/livez")[0] == 200
 
 
+def test_rejections_beside_a_stalled_log(tmp_path: Path) -> None:
+    """Nobody reads the pipe, which has room for about 300 lines."""
+    certificates = Certificates(str(tmp_path))
+    with contextlib.closing(SecureServer(certificates)) as server:
+        server.command[:0] = ["sh", "-c", 'mkfifo pipe && exec "$@" 2<>pipe', "sh"]
+        server.start()
+        for _ in range(2000):
+            with socket.create_connection(("127.0.0.1", int(server.endpoint.split(":")[1])), PATIENCE) as connection:
+                connection.sendall(OPENINGS["HTTP"])
+                assert connection.recv(1) == b""
+        assert failure(server.endpoint, "/health", certificates.context()) == ""
+        server.kill()
+
+
 def test_library_that_uses_openssl_first(tmp_path: Path) -> None:
     """Martlet cannot count the memory of handshakes then. etcd has no such limit."""
     source, library = tmp_path / "early.c", tmp_path / "early.so"

@@ -149,7 +149,8 @@ extension Server {
         let log = log
         var access = configuration.access
         access.reportRejection = { host in
-            log.warning("rejecting HTTP request to prevent DNS rebinding attacks", metadata: ["host": "\(host)"])
+            log.warnInBackground(
+                "rejecting HTTP request to prevent DNS rebinding attacks", metadata: ["host": "\(host)"])
         }
         let monitoring = HTTPPort.monitoring(
             MonitoringRoutes.all, access: access, settings: configuration.clientHTTP, mailbox: mailbox)

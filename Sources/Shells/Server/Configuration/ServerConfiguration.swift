@@ -103,7 +103,7 @@ public struct ServerConfiguration: Sendable {
         settings.maxUnreadByteCount /= max(1, frontEndCount)
         settings.maxRequestByteCount /= max(1, frontEndCount)
         settings.reportEviction = { [logger] address, byteCount in
-            logger.warning(
+            logger.warnInBackground(
                 "closed a client connection because requests use too much memory",
                 metadata: ["remote-addr": "\(address)", "bytes": .stringConvertible(byteCount)])
         }

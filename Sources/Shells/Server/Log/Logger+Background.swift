@@ -1,0 +1,24 @@
+internal import Logging
+internal import Platform
+internal import Synchronization
+
+extension Logger {
+    /// Maximum number of warnings that wait for the log's reader.
+    private static let maxWaitingCount = 1024
+    private static let waitingCount = Atomic(0)
+    private static let writer = Worker<@Sendable () -> Void>(name: "log") { { job, _ in job() } }
+
+    /// Logs a warning on another thread, or drops it if too many wait.
+    ///
+    /// A stranger can cause any number of such warnings. They would block a thread with connections if the log's reader stalls.
+    func warnInBackground(_ message: Message, metadata: Metadata) {
+        guard Self.waitingCount.add(1, ordering: .relaxed).newValue <= Self.maxWaitingCount else {
+            Self.waitingCount.subtract(1, ordering: .relaxed)
+            return
+        }
+        Self.writer.submit {
+            warning(message, metadata: metadata)
+            Self.waitingCount.subtract(1, ordering: .relaxed)
+        }
+    }
+}
