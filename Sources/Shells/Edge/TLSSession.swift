@@ -176,7 +176,7 @@ final class TLSSession {
 
     private static var flood: NetworkError { .tls("tls: too many unexpected messages") }
 
-    /// Reads from the socket for OpenSSL, unless the turn is over. `Socket.mayHaveInput` then causes another turn.
+    /// Reads from the socket for OpenSSL. Returns `wouldBlock` at a limit; the owner reads again while `mayHaveInput` is true.
     private func readSocket(into buffer: UnsafeMutableRawBufferPointer) -> Connection.Input {
         guard turn.readCount < Self.maxReadCount, turn.messageCount <= Self.maxMessageCount else { return .wouldBlock }
         turn.readCount += 1

@@ -51,7 +51,7 @@ extension GRPCServer {
         return count
     }
 
-    /// Handles the batches that have completed so far, until the turn is over. Returns the number of batches that concern the handler.
+    /// Handles completed batches for at most `turnNanoseconds`. Returns the number of batches that concern the handler.
     private func completeBatches<Handler: CallHandler>(_ handler: Handler) -> Int {
         var completions = 0
         for _ in 0..<events.batchCount {
