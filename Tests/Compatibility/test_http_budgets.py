@@ -124,6 +124,15 @@ def test_streams_do_not_replace_a_new_connection() -> None:
         check("a new connection keeps its slot while 200 streams compete for 48", stream.blocks and stream.status == 200, probe)
 
 
+def test_streams_replace_those_of_their_connection() -> None:
+    """A proxy sends its health checks on the connection of its slow clients."""
+    with PlainServer(WITH_FEW_DESCRIPTORS) as server, HTTP2Client(server.ports["metrics"]) as proxy:
+        block = headers({":method": "GET", ":path": "/livez"})
+        streams = [proxy.new_stream() for _ in range(200)]
+        proxy.send(b"".join(frame(HEADERS, END_HEADERS | END_STREAM * (stream is streams[-1]), stream.number, block) for stream in streams))
+        check("a request succeeds behind 199 unfinished ones that compete for 48 slots", proxy.finish(streams[-1]).status == 200, streams[-1])
+
+
 def test_unfinished_header_blocks() -> None:
     opening = OPENINGS["gRPC"] + frame(HEADERS, 0, 1, field("a", "b", form=0x40) + bytes([0x80 | 62]) * 1920)
     with http_port() as (server, endpoint), idle_connections(server, endpoint, 900, opening):

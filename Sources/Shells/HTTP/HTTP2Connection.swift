@@ -13,11 +13,7 @@ final class HTTP2Connection: ChannelDuplexHandler {
     /// Maximum number of concurrent streams of a client, which is the default of Go. A change of the settings visits all of them.
     private static let maxStreamCount: UInt32 = 250
 
-    /// The time for which a connection must have waited before a stream other than the first replaces it. Streams are so cheap that
-    /// they could replace a new connection before its request is read.
-    private static let leastWait = TimeAmount.seconds(1)
-
-    private let id: HTTPConnectionTable.ID
+    let id: HTTPConnectionTable.ID
     private let table: HTTPConnectionTable
     private let settings: HTTPServerSettings
     private let isFiltered: Bool
@@ -157,7 +153,7 @@ final class HTTP2Connection: ChannelDuplexHandler {
             let stream = HTTP2Stream(number, of: self, context)
             streams[number] = stream
             table.setWaiting(id, false)
-            let slot = table.reserve(replacingAfter: exchange(&hasHadStream, with: true) ? Self.leastWait : .zero)
+            let slot = table.reserve(forFurtherStreamOf: exchange(&hasHadStream, with: true) ? id : nil)
             try? stream.activate { try $0.addHandler(makeHandler(slot)) }
             stream.receive(fields)
         case .data(let bytes): streams[number]?.receive(.body(bytes))

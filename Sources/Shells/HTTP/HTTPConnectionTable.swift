@@ -23,11 +23,15 @@ final class HTTPConnectionTable: Sendable {
     /// Maximum total size of the unread responses to calls, in bytes.
     private static let maxUnreadCallByteCount = 16 << 20
 
+    /// The time for which a connection must have waited before a further stream of another connection replaces it. Streams are so
+    /// cheap that they could replace a new connection before its request is read.
+    private static let leastWait = TimeAmount.seconds(1)
+
     private struct State {
         /// Nil until the connection is registered with the event loop.
         var channels: [ID: (any Channel)?] = [:]
         /// The connections that wait for a request, or for a client to read its response.
-        var waiting = EvictionOrder<(id: ID, start: NIODeadline)>()
+        var waiting = EvictionOrder<(id: ID, start: NIODeadline, parent: ID?)>()
         var unread: [ResponseKind: UnreadResponses]
         var nextNumber: UInt64 = 0
         var bufferedByteCount = 0
@@ -61,11 +65,11 @@ final class HTTPConnectionTable: Sendable {
 
     /// Reserves a slot for a new connection. Returns nil if the limit is reached. Called on the server's event loop.
     ///
-    /// - Parameter leastWait: The time for which a connection must have waited to be replaced.
-    func reserve(replacingAfter leastWait: TimeAmount = .zero) -> ID? {
+    /// - Parameter parent: The connection of a stream other than its first.
+    func reserve(forFurtherStreamOf parent: ID? = nil) -> ID? {
         let replaced = state.withLock { state -> (any Channel)? in
             guard state.channels.count >= maxCount, let first = state.waiting.first,
-                first.start + leastWait <= .now()
+                parent == nil || parent == first.parent || first.start + Self.leastWait <= .now()
             else { return nil }
             state.waiting.remove(number: first.id.number)
             return state.channels.removeValue(forKey: first.id) ?? nil
@@ -92,7 +96,8 @@ final class HTTPConnectionTable: Sendable {
             state.forgetResponse(of: id)
             if isWaiting, let channel = state.channels[id] {
                 let network = (channel as? BaseChannel)?.origin?.network ?? 0
-                state.waiting.append((id, .now()), number: id.number, from: network)
+                state.waiting.append(
+                    (id, .now(), (channel as? HTTP2Stream)?.connectionID), number: id.number, from: network)
             } else {
                 state.waiting.remove(number: id.number)
             }
