@@ -5,11 +5,11 @@ import tempfile
 
 import pytest
 
-from support.certificates import Authority, context, replace
+from support.certificates import Authority, context, openssl, replace
 from support.checks import check
 from support.cluster import Cluster, Loopback, Settings, each
 from support.http_client import HTTPClient
-from support.servers import ETCD, SERVER, Server, log_records, run, wait_until
+from support.servers import ETCD, RELEASES, SERVER, Server, log_records, run, wait_until
 
 KINDS = {"M": "martlet", "E": "etcd"}
 
@@ -113,6 +113,33 @@ def test_rejected_servers(files):  # pylint: disable=redefined-outer-name
             found = wait_until(lambda: any(record["msg"].startswith("prober detected unhealthy") and reason in record["error"]
                                            for record in log_records(first.log)))  # pylint: disable=cell-var-from-loop
             check(f"a member with another certificate is rejected: {reason}", found and not first.has_logged("elected leader"), first.log_tail())
+
+
+# Options of `openssl req` for a self-signed certificate, and the highest version of TLS.
+OWN_CERTIFICATES = {
+    "an ECDSA key without digitalSignature": ("-newkey ec -pkeyopt ec_paramgen_curve:P-256 -addext keyUsage=keyEncipherment,dataEncipherment", "TLS1.2"),
+    "an Ed25519 key without digitalSignature": ("-newkey ed25519 -addext keyUsage=critical,keyAgreement", "TLS1.2"),
+    "a malformed extension that Go ignores": ("-newkey ec -pkeyopt ec_paramgen_curve:P-256 -addext nsCertType=DER:0500", "TLS1.2"),
+    "a signature with SHA-224": ("-newkey rsa:2048 -sha224", "TLS1.3"),
+    "a signature with SHA-3": ("-newkey ec -pkeyopt ec_paramgen_curve:P-256 -sha3-256", "TLS1.3")}
+
+
+@pytest.mark.parametrize("case", OWN_CERTIFICATES)
+def test_own_certificates(case, tmp_path):
+    """OpenSSL checks these properties outside of its verification."""
+    options, version = OWN_CERTIFICATES[case]
+    openssl("req", "-config", "/dev/null", "-x509", "-nodes", "-keyout", "key", "-out", "certificate", "-subj", "/CN=member",
+            "-addext", f"subjectAltName=IP:127.0.0.1,IP:{Loopback().host}", *options.split(), cwd=str(tmp_path))
+    flags = [f"--peer-cert-file={tmp_path}/certificate", f"--peer-key-file={tmp_path}/key", f"--peer-trusted-ca-file={tmp_path}/certificate",
+             "--peer-client-cert-auth"]
+    with contextlib.closing(Cluster(["martlet", list(RELEASES)[-1]], Settings(scheme="https", flags=flags))) as cluster:
+        own = cluster.members[0]
+        own.extra = ["--tls-max-version", version]
+        for member in cluster.members:
+            member.launch()
+        streams = wait_until(lambda: {"stream-reader-type", "stream-writer-type"} <= {
+            name for record in log_records(own.log) if record["msg"].startswith("established TCP streaming connection") for name in record}, 20)
+        check(f"members with {case} connect in both directions with {version}", streams, own.log_tail())
 
 
 def test_rotation(files):  # pylint: disable=redefined-outer-name

@@ -96,6 +96,7 @@ final class TLSConfiguration: @unchecked Sendable {
                 if index == 0 { throw failure } else { continue }
             }
             defer { unsafe X509_free(certificate) }
+            unsafe OpenSSLCertificate.exempt(certificate)
             let isUsed =
                 unsafe index == 0
                 ? SSL_CTX_use_certificate(pointer, certificate) == 1

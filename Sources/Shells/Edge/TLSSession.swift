@@ -143,10 +143,14 @@ final class TLSSession {
             session.earlyRejection.map(Result.failure)
             ?? session.configuration.identities.verify(credentials, unixSeconds: TLSContext.unixSeconds())
         session.verification = (credentials, result)
-        if case .success = result { return 1 }
-        // This error selects the alert `bad certificate`.
-        unsafe X509_STORE_CTX_set_error(store, X509_V_ERR_CERT_REJECTED)
-        return 0
+        guard case .success = result else {
+            // This error selects the alert `bad certificate`.
+            unsafe X509_STORE_CTX_set_error(store, X509_V_ERR_CERT_REJECTED)
+            return 0
+        }
+        // OpenSSL has no rule for the certificate of a client.
+        if case .server = session.party { unsafe OpenSSLCertificate.exempt(X509_STORE_CTX_get0_cert(store)) }
+        return 1
     }
 
     // MARK: Input
