@@ -337,6 +337,30 @@ def test_names_in_peer_urls(host: str, pattern: str, tmp_path: Path) -> None:
         check(f"members at {host} with certificates for {pattern} form a cluster", not problem, problem)
 
 
+# A host in a peer's URL, /etc/hosts, the sources in nsswitch.conf, and the search list. The peer listens on 127.0.0.7.
+LOOKUPS = {
+    "a final dot in /etc/hosts": ("peer.listed.test", "127.0.0.7 peer.listed.test.", "files dns", ""),
+    "a final dot in the URL": ("peer.listed.test.", "127.0.0.7 Peer.listed.test", "files dns", ""),
+    "several lines in /etc/hosts": ("peer", "127.0.0.6 peer\n127.0.0.7 peer", "files dns", ""),
+    "/etc/hosts before the name server": ("peer.stale.test", "127.0.0.7 peer.stale.test", "files dns", ""),
+    "the name server before /etc/hosts": ("peer.cluster.test", "127.0.0.6 peer.cluster.test", "dns files", ""),
+    "/etc/hosts after the name server": ("peer.listed.test", "127.0.0.7 peer.listed.test.", "dns files", ""),
+    "a search domain that is refused": ("peer", "", "files dns", "refused.test cluster.test")}
+
+
+@pytest.mark.parametrize("case", LOOKUPS)
+def test_lookups(case: str) -> None:
+    """dnsmasq refuses the names of other domains. Many container images have no /etc/host.conf."""
+    host, hosts, sources, search = LOOKUPS[case]
+    records = ["--address=/cluster.test/127.0.0.7", "--address=/stale.test/127.0.0.6", "--local=/cluster.test/stale.test/listed.test/"]
+    with name_server(records, search), system_file("/etc/hosts", f"127.0.0.1 localhost\n{hosts}\n"), system_file("/etc/host.conf", ""), \
+            system_file("/etc/nsswitch.conf", f"hosts: {sources}\n"), socket.create_server(("127.0.0.7", 0)) as peer, contextlib.closing(Server()) as server:
+        own = server.command[server.command.index("--initial-cluster") + 1]
+        set_flag(server, "--initial-cluster", f"{own},other=http://{host}:{peer.getsockname()[1]}")
+        server.launch()
+        check(f"a member finds its peer with {case}", select.select([peer], [], [], 2 * PATIENCE)[0], host)
+
+
 def test_names_of_a_source_address(tmp_path: Path) -> None:
     """A wildcard must match one of the names from the reverse lookup of the peer's address (client/pkg/transport/listener_tls.go)."""
     certificates = Certificates(str(tmp_path))

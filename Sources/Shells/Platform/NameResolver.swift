@@ -52,11 +52,28 @@ package enum NameResolver {
     }
 
     /// Returns all numeric addresses of a host, in the system's order. Blocks like `services`.
+    ///
+    /// The C library finds fewer names than Go. It ignores lines of /etc/hosts, and a search domain that responds with REFUSED ends
+    /// its search.
     package static func addresses(of host: String) throws(Failure) -> [String] {
+        let listed = listedAddresses(of: host)
+        if !listed.isEmpty, !prefersNameServer { return listed }
+        do {
+            return try systemAddresses(of: host)
+        } catch {
+            for domain in host.hasSuffix(".") ? [] : searchDomains.dropFirst() {
+                if let found = try? systemAddresses(of: "\(host).\(domain).") { return found }
+            }
+            if listed.isEmpty { throw error }
+            return listed
+        }
+    }
+
+    private static func systemAddresses(of host: String) throws(Failure) -> [String] {
         var hints = unsafe addrinfo()
         unsafe hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         var list: UnsafeMutablePointer<addrinfo>?
-        let error = unsafe getaddrinfo(listedName(of: host) ?? host, nil, &hints, &list)
+        let error = unsafe getaddrinfo(host, nil, &hints, &list)
         guard error == 0 else {
             let reason = unsafe gai_strerror(error).map { unsafe String(cString: $0) } ?? "no such host"
             throw Failure("lookup \(host): \(error == EAI_NONAME ? "no such host" : reason)")
@@ -76,10 +93,29 @@ package enum NameResolver {
         return addresses
     }
 
-    /// Returns a name without its final dot if /etc/hosts lists it so. Go finds such an entry, but the C library does not.
-    private static func listedName(of host: String) -> String? {
-        guard host.hasSuffix("."), case let name = host.dropLast().lowercased(), name.contains(".") else { return nil }
-        return hostsEntries().contains { $0.names.contains { $0.lowercased() == name } } ? name : nil
+    /// Returns the addresses of a name in /etc/hosts. As in Go, a final dot matters only for a name with a single label.
+    private static func listedAddresses(of host: String) -> [String] {
+        func absolute(_ name: String) -> String {
+            name.lowercased() + (name.contains(".") && !name.hasSuffix(".") ? "." : "")
+        }
+        guard !HostAddress.isNumeric(host), case let name = absolute(host) else { return [] }
+        return hostsEntries().filter { $0.names.contains { absolute($0) == name } }.map(\.address)
+    }
+
+    /// Whether the name server precedes /etc/hosts (nsswitch.conf(5)).
+    private static var prefersNameServer: Bool {
+        let sources = lines(of: "/etc/nsswitch.conf").last { $0.first == "hosts:" } ?? []
+        return sources.first { $0 == "dns" || $0 == "files" } == "dns"
+    }
+
+    /// The search list without final dots (resolv.conf(5)).
+    private static var searchDomains: [String] {
+        let line = lines(of: "/etc/resolv.conf").last { $0.first == "search" || $0.first == "domain" } ?? []
+        return line.dropFirst().map(withoutFinalDot).filter { !$0.isEmpty }
+    }
+
+    private static func withoutFinalDot(_ name: String) -> String {
+        name.hasSuffix(".") ? String(name.dropLast()) : name
     }
 
     /// Returns all host names of a numeric address, without final dots. Blocks like `services`.
@@ -88,10 +124,8 @@ package enum NameResolver {
     /// all PTR records. `getnameinfo` would return only the first name.
     package static func names(of address: String) -> [String] {
         guard let bytes = HostAddress.bytes(address) else { return [] }
-        let listed = hostsEntries().filter { $0.address == bytes }.flatMap(\.names).map {
-            $0.hasSuffix(".") ? String($0.dropLast()) : $0
-        }
-        return listed.isEmpty ? pointerRecords(of: bytes) : listed
+        let listed = hostsEntries().filter { HostAddress.bytes($0.address) == bytes }.flatMap(\.names)
+        return listed.isEmpty ? pointerRecords(of: bytes) : listed.map(withoutFinalDot)
     }
 
     /// Returns true if a numeric address is one of a host's addresses.
@@ -105,12 +139,16 @@ package enum NameResolver {
     }
 
     /// Returns the lines of /etc/hosts.
-    private static func hostsEntries() -> [(address: Bytes, names: [String])] {
-        ((try? TextFile.readBytes("/etc/hosts")) ?? []).split(separator: UInt8(ascii: "\n")).compactMap { line in
-            let fields = line.prefix { $0 != UInt8(ascii: "#") }.split { " \t\r".utf8.contains($0) }.map {
-                Bytes($0).text
-            }
-            return fields.first.flatMap(HostAddress.bytes).map { ($0, Array(fields.dropFirst())) }
+    private static func hostsEntries() -> [(address: String, names: [String])] {
+        lines(of: "/etc/hosts").compactMap { words in
+            words.first.flatMap { HostAddress.bytes($0) == nil ? nil : ($0, Array(words.dropFirst())) }
+        }
+    }
+
+    /// Returns the words in each line of a configuration file, without comments. An unreadable file has no lines.
+    private static func lines(of path: String) -> [[String]] {
+        ((try? TextFile.readBytes(path)) ?? []).split(separator: UInt8(ascii: "\n")).map { line in
+            line.prefix { $0 != UInt8(ascii: "#") }.split { " \t\r".utf8.contains($0) }.map { Bytes($0).text }
         }
     }
 

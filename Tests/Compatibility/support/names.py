@@ -31,9 +31,9 @@ def without_system_authorities() -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def name_server(records: Sequence[str]) -> Iterator[None]:
+def name_server(records: Sequence[str], search: str = "") -> Iterator[None]:
     """Runs dnsmasq on the loopback interface, and selects it in the resolv.conf of this mount namespace."""
-    with system_file("/etc/resolv.conf", "nameserver 127.0.0.1\noptions timeout:1 attempts:2\n"), subprocess.Popen(
+    with system_file("/etc/resolv.conf", f"nameserver 127.0.0.1\noptions timeout:1 attempts:2\nsearch {search}\n"), subprocess.Popen(
             ["dnsmasq", "--keep-in-foreground", "--no-resolv", "--no-hosts", "--conf-file=/dev/null", "--user=root", "--listen-address=127.0.0.1",
              "--bind-interfaces", "--no-daemon", *records], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
         try:
