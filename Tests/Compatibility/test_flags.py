@@ -97,7 +97,7 @@ MALFORMED = [
     ["--listen-client-urls", "127.0.0.1:2379"], ["--listen-client-urls", "localhost:2379"], ["--listen-client-urls", ":2379"],
     ["--listen-client-urls", "http://127.0.0.1"], ["--listen-client-urls", "http://127.0.0.1:x"], ["--listen-client-urls", "http://127.0.0.1:1/"],
     ["--listen-client-urls", "http://127.0.0.1:1/path"], ["--listen-client-urls", "http:a:1"], ["--listen-client-urls", "ftp://127.0.0.1:1"],
-    ["--listen-client-urls", "unix://@name"], ["--listen-client-urls", "http://a b:1"], ["--listen-client-urls", "http://[::1"], ["--listen-client-urls", "http://127.0.0.1:1,,http://127.0.0.1:2"],
+    ["--listen-client-urls", "http://a b:1"], ["--listen-client-urls", "http://[::1"], ["--listen-client-urls", "http://127.0.0.1:1,,http://127.0.0.1:2"],
     ["--listen-peer-urls", "x"], ["--listen-metrics-urls", "http://a"], ["--cors", "foo"], ["--cors", ""], ["--cors", "http://a:1,b"],
     ["--bcrypt-cost", "x"], ["--self-signed-cert-validity", "-1"],
 ]

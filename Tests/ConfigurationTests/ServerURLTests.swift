@@ -15,4 +15,10 @@ import Testing
         #expect(try ServerURL("http://a:1").withPort(7).text == "http://a:1")
         #expect(try ServerURL("unix://a").withPort(0).text == "unix://a")
     }
+
+    /// etcd 3.6.14 listens on these files.
+    @Test(arguments: ["unix://@a:0": "a:0", "unixs://u:p@c": "c", "unix://@/run/a": "/run/a", "unix:///a@b": "/a@b"])
+    func socketFilesOmitUserInformation(text: String, path: String) throws {
+        #expect(try ServerURL(text).host == path)
+    }
 }

@@ -161,11 +161,6 @@ import Testing
             "--discovery-endpoints must not contain empty endpoints"
         ),
         (["--discovery-token=t"], "both --discovery-token and --discovery-endpoints must be set"),
-        (
-            ["--listen-client-urls=unix://@name"],
-            "invalid value \"unix://@name\" for flag -listen-client-urls: URL address does not have the form "
-                + "\"host:port\": unix://@name"
-        ),
         (["--etcd-version=3.5"], "invalid value \"3.5\" for flag -etcd-version: invalid value"),
     ])
     func invalidConfigurations(arguments: [String], text: String) {
