@@ -149,8 +149,10 @@ extension Server {
         let log = log
         var access = configuration.access
         access.reportRejection = { host in
+            // No host has a longer name (RFC 1035, section 2.3.4).
+            let name = String(decoding: host.utf8.prefix(255), as: UTF8.self)
             log.warnInBackground(
-                "rejecting HTTP request to prevent DNS rebinding attacks", metadata: ["host": "\(host)"])
+                "rejecting HTTP request to prevent DNS rebinding attacks", metadata: ["host": "\(name)"])
         }
         let monitoring = HTTPPort.monitoring(
             MonitoringRoutes.all, access: access, settings: configuration.clientHTTP, mailbox: mailbox)
