@@ -142,6 +142,26 @@ def test_own_certificates(case, tmp_path):
         check(f"members with {case} connect in both directions with {version}", streams, own.log_tail())
 
 
+def test_revocation_with_the_authorities_of_the_system(tmp_path):
+    """A member receives messages on connections that it has opened, too."""
+    own = Files(str(tmp_path))
+    revocations = str(tmp_path / "current.crl")
+    replace(own.revocations, revocations)
+    with contextlib.closing(Cluster(["martlet"] * 2, Settings(scheme="https", flags=["--peer-client-cert-auth"]))) as cluster:
+        for member, (certificate, key) in zip(cluster.members, own.members):
+            member.extra = ["--peer-cert-file", certificate, "--peer-key-file", key]
+            member.location = member.location._replace(prefix=["env", f"SSL_CERT_FILE={own.authority.certificate}"])
+        first, second = cluster.members
+        first.extra += ["--peer-crl-file", revocations]
+        for member in cluster.members:
+            member.launch()
+        first.wait()
+        assert wait_until(lambda: first.has_logged("established TCP streaming connection") and second.has_logged("established TCP streaming connection"))
+        replace(own.authority.revoke("member1"), revocations)
+        is_closed = wait_until(lambda: any(record.get("remote-addr") == second.location.peer for record in log_records(first.log)), 15)
+        check("a member closes its connections to a revoked member", is_closed, first.log_tail())
+
+
 def test_rotation(files):  # pylint: disable=redefined-outer-name
     """Replaces the certificates and their authority. Only one member is restarted."""
     paths = [os.path.join(files.folder, f"current.{kind}") for kind in ("crt", "key", "ca")]

@@ -33,7 +33,7 @@ package struct Dialer: Sendable {
     package init(_ settings: Settings, on poller: Poller) {
         self.settings = settings
         self.poller = poller
-        if let tls = settings.tls, !tls.store.files.authorities.isEmpty { tls.watchFiles(on: poller) }
+        settings.tls?.watchFiles(on: poller)
     }
 
     /// Connects to an endpoint. Can be called on any thread.
