@@ -14,7 +14,7 @@ from typing import Dict, Iterator, Optional, Sequence
 import pytest
 
 from support.capacity import FEW_DESCRIPTORS, OPENINGS, PATIENCE, WITH_FEW_DESCRIPTORS, WITH_LITTLE_MEMORY, PlainServer, failure, idle_connections, put_failure
-from support.certificates import Authority
+from support.certificates import Authority, client_hello
 from support.checks import check, note
 from support.cluster import Cluster, Location, Member, Settings, command_line
 from support.http2_client import HTTP2Client
@@ -164,17 +164,14 @@ def test_expensive_curves_with_tls13(tmp_path: Path) -> None:
 
 def test_crowd_of_handshakes(tmp_path: Path) -> None:
     """All handshakes are in progress at the same time."""
-    certificates = Certificates(str(tmp_path))
-    server, context = SecureServer(certificates), certificates.context()
+    server = SecureServer(Certificates(str(tmp_path)))
     server.command[:0] = WITH_LITTLE_MEMORY
     with server, contextlib.ExitStack() as stack:
+        hello = client_hello("h2", "prime256v1")
         connections = [stack.enter_context(socket.create_connection(("127.0.0.1", int(server.endpoint.split(":")[1])), PATIENCE)) for _ in range(600)]
         for connection in connections:
-            output = ssl.MemoryBIO()
-            with contextlib.suppress(ssl.SSLWantReadError):
-                context.wrap_bio(ssl.MemoryBIO(), output, server_hostname="localhost").do_handshake()
-            connection.sendall(output.read())
-            assert connection.recv(1 << 16)
+            connection.sendall(hello)
+        assert all(connection.recv(1 << 16) for connection in connections)
         poll = select.poll()
         for connection in connections:
             poll.register(connection, select.POLLRDHUP)
@@ -326,6 +323,15 @@ def test_cluster_with_source_addresses(tmp_path: Path) -> None:
     hosts = [OWN_ADDRESS, OTHER_ADDRESS]
     problem = formation_failure(Hosts(hosts), [f"IP:{host}" for host in hosts], tmp_path, [LOCAL_ADDRESS_GATE])
     check("members with several addresses form a cluster", not problem, problem)
+
+
+def test_socket_file_with_the_name_of_a_port(tmp_path: Path) -> None:
+    """etcd opens no TCP port for these URLs."""
+    certificates = Certificates(str(tmp_path))
+    server = SecureServer(certificates)
+    set_flag(server, "--listen-client-urls", f"unix://{server.endpoint},https://{server.endpoint}")
+    with server:
+        check("a plain socket file does not open the TLS port to plain text", failure(server.endpoint, "/version"), "the request succeeded")
 
 
 # Host names

@@ -9,7 +9,7 @@ extension Acceptor {
         return try urls.map { url in
             let address = try url.listenAddress()
             if let port = ports[address] { return url.withPort(port) }
-            let schemes = urls.filter { $0.address == url.address }.map(\.isSecure)
+            let schemes = try urls.filter { try $0.listenAddress() == address }.map(\.isSecure)
             var services = services
             services.tls = schemes.contains(true) ? tls : nil
             services.acceptsPlain = schemes.contains(false)

@@ -82,10 +82,12 @@ def context(authority, certificate, key):
     return found
 
 
-def client_hello(protocol):
-    """Returns the first message of a TLS client."""
+def client_hello(protocol, curve=None):
+    """Returns the first message of a TLS client. Without a `curve`, the host's openssl.cnf can select one that is five times as slow."""
     context, incoming, outgoing = ssl.create_default_context(), ssl.MemoryBIO(), ssl.MemoryBIO()
     context.set_alpn_protocols([protocol])
+    if curve:
+        context.set_ecdh_curve(curve)
     with contextlib.suppress(ssl.SSLWantReadError):
         context.wrap_bio(incoming, outgoing, server_hostname="localhost").do_handshake()
     return outgoing.read()
