@@ -71,6 +71,22 @@ import Testing
         }
     }
 
+    /// A proxy can find another end of the body in these requests.
+    @Test(arguments: [
+        ("1.1", "", "HTTP/1.1 501 Not Implemented"), ("1.1", "gzip, chunked", "HTTP/1.1 501 Not Implemented"),
+        ("1.0", "chunked", "HTTP/1.0 200 OK"),
+    ])
+    func noRequestFollowsAnAmbiguousBody(version: String, encoding: String, line: String) throws {
+        try withServer { server in
+            let client = server.client()
+            client.write(
+                "GET /version HTTP/\(version)\r\nHost: x\r\nConnection: keep-alive\r\nTransfer-Encoding: \(encoding)\r\n\r\n"
+                    + "0\r\n\r\nGET /version HTTP/1.1\r\nHost: x\r\n\r\n")
+            #expect(client.message()?.line == line)
+            #expect(client.isClosed())
+        }
+    }
+
     @Test func headersAndTargetsAreLimited() throws {
         var settings = HTTPServerSettings()
         settings.maxHeaderByteCount = 4096

@@ -228,7 +228,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
 
     private func begin(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
         waitStart = .now()
-        if let rejection = head.hostRejection { return reject(rejection) }
+        if let rejection = head.rejection { return reject(rejection) }
         let byteCount = head.excessByteCount
         guard table.reserveBuffer(byteCount: byteCount, heldByteCount: 0) else { return reject(.invalidRequest(431)) }
         headByteCount = byteCount
@@ -236,8 +236,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
             return reject(.invalidRequest(400))
         }
         request = received
-        // After CONNECT or an Upgrade header, the decoder treats the rest of the input as another protocol and buffers it.
-        isLastRequest = !head.isKeepAlive || head.method == .CONNECT || head.headers.contains(name: "upgrade")
+        isLastRequest = head.isLast
         state = .reading(action)
         responseKind = if case .exchange = action { .exchange } else { .call }
         if head.version.minor > 0, head.headers["expect"].contains(where: { $0.lowercased() == "100-continue" }) {
