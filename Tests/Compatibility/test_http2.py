@@ -4,6 +4,7 @@ etcd serves gRPC with grpc-go's own transport, except on a TLS port that also se
 by its content type (server/embed/serve.go)."""
 import itertools
 import json
+import select
 import subprocess
 import time
 from typing import Callable, Dict, Iterator, NamedTuple, Optional, Tuple
@@ -11,7 +12,7 @@ from typing import Callable, Dict, Iterator, NamedTuple, Optional, Tuple
 import pytest
 
 from support.checks import check, note
-from support.http2 import CONTINUATION, DATA, END_HEADERS, END_STREAM, HAS_PRIORITY, HEADERS, PADDED, field, frame, headers, message, padded
+from support.http2 import CONTINUATION, DATA, END_HEADERS, END_STREAM, HAS_PRIORITY, HEADERS, PADDED, RST_STREAM, field, frame, headers, message, padded
 from support.http2_client import HTTP2Client, Stream, request_message
 from support.http_client import HTTPClient, b64
 from support.ports import Certificates, SecureServer, free_endpoint
@@ -367,6 +368,28 @@ def test_event_behind_large_responses(port: str, connect: Connect) -> None:
         check(f"{port}: the event follows at most 8 MB", watch.position <= 8_000_000, f"{watch.position:,} bytes")
         incomplete = [call for call in lists if client.finish(call).grpc_status != OK or len(call.body) < 5_000_000]
         check(f"{port}: all ranges are complete", not incomplete, incomplete[:1])
+
+
+def test_many_watches_of_the_gateway(connect: Connect) -> None:
+    """--max-concurrent-streams is unlimited by default, and Go's server limits no rate of resets."""
+    request = b'{"create_request":{"key":"dW51c2Vk"}}'
+    with connect(HTTP_ONLY) as client:
+        for _ in range(4):
+            watches = [client.start_request("POST", "/v3/watch", request) for _ in range(400)]
+            assert client.wait(lambda: all(watch.body for watch in watches)), (watches[-1], client)  # pylint: disable=cell-var-from-loop
+            client.send(b"".join(frame(RST_STREAM, 0, watch.number, bytes(4)) for watch in watches))
+        check("a connection has 400 watches at a time, and outlasts 1,600 resets", client.request("GET", "/version").status == 200, client)
+
+
+def test_pings_of_the_server(certificates: Certificates) -> None:
+    """A synchronous client acknowledges no ping while it is idle."""
+    with SecureServer(certificates, ["--grpc-keepalive-interval=1s", "--grpc-keepalive-timeout=500ms"]) as server, \
+            HTTP2Client(server.endpoint, certificates.context("h2")) as shared, HTTP2Client(server.plain) as plain:
+        assert is_successful(shared.call(RANGE, key=b"k")) and is_successful(plain.call(RANGE, key=b"k"))
+        poll = select.poll()
+        poll.register(plain.socket, select.POLLRDHUP)
+        check(f"{PLAIN}: a silent client is disconnected", poll.poll(20_000), plain)
+        check(f"{SHARED}: a silent client is served", is_successful(shared.call(RANGE, key=b"k")), shared)
 
 
 @pytest.mark.parametrize("has_watch", [False, True])

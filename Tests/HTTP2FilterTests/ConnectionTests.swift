@@ -138,7 +138,7 @@ import Testing
     }
 
     @Test(arguments: [false, true]) func keepaliveClosesOnlyASilentConnection(responds: Bool) {
-        let harness = Harness()
+        let harness = Harness(servesHTTP: false)
         harness.now = harness.filter.deadline
         harness.filter.tick(now: harness.now)
         #expect(harness.takeOutput().map(\.header.kind) == [.ping])

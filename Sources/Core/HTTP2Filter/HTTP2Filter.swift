@@ -133,11 +133,14 @@ package final class HTTP2Filter {
     package var deadline: UInt64 {
         switch state {
         case .awaitingPreface(let deadline), .awaitingSettings(let deadline), .announcingShutdown(let deadline):
-            min(deadline, keepalive.deadline(context.settings))
-        case .open, .draining: keepalive.deadline(context.settings)
+            min(deadline, keepaliveDeadline)
+        case .open, .draining: keepaliveDeadline
         case .closed: .max
         }
     }
+
+    /// etcd serves a port with HTTP with Go's HTTP server, which relies on the keepalive of TCP.
+    private var keepaliveDeadline: UInt64 { servesHTTP ? .max : keepalive.deadline(context.settings) }
 
     package func tick(now: UInt64) {
         switch state {
@@ -145,9 +148,8 @@ package final class HTTP2Filter {
         case .announcingShutdown(let deadline): if now >= deadline { stopAcceptingStreams() }
         case .open, .draining, .closed: break
         }
-        guard !isClosed else { return }
-        switch keepalive.tick(now: now, context.settings) {
-        case .wait: break
+        guard !isClosed, now >= keepaliveDeadline else { return }
+        switch keepalive.expire(now: now) {
         case .ping: sendPing(Self.keepalivePing)
         case .close: close()
         }

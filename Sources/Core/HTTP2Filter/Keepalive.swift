@@ -2,7 +2,7 @@
 struct Keepalive {
     /// The action at a deadline.
     enum Action {
-        case wait, ping, close
+        case ping, close
     }
 
     /// Number of early pings that a client may send between two responses.
@@ -43,8 +43,8 @@ struct Keepalive {
         pingTime.map { $0 + settings.keepaliveTimeoutNanoseconds } ?? lastInput + settings.keepaliveIntervalNanoseconds
     }
 
-    mutating func tick(now: UInt64, _ settings: FilterSettings) -> Action {
-        guard now >= deadline(settings) else { return .wait }
+    /// Returns the action for a deadline that has passed.
+    mutating func expire(now: UInt64) -> Action {
         guard pingTime == nil else { return .close }
         pingTime = now
         return .ping

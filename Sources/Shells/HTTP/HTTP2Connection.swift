@@ -10,9 +10,6 @@ final class HTTP2Connection: ChannelDuplexHandler {
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    /// Maximum number of concurrent streams of a client, which is the default of Go. A change of the settings visits all of them.
-    private static let maxStreamCount: UInt32 = 250
-
     let id: HTTPConnectionTable.ID
     private let table: HTTPConnectionTable
     private let settings: HTTPServerSettings
@@ -31,7 +28,7 @@ final class HTTP2Connection: ChannelDuplexHandler {
     private var isClosing = false
 
     private(set) lazy var session = unsafe HTTP2Session(
-        maxHeaderByteCount: settings.maxHeaderByteCount, maxStreamCount: isFiltered ? nil : Self.maxStreamCount
+        maxHeaderByteCount: settings.maxHeaderByteCount, maxStreamCount: isFiltered ? .max : settings.maxStreamCount
     ) { [unowned self] stream, target in
         unsafe streams[stream]?.readBody(into: target) ?? (0, false)
     }

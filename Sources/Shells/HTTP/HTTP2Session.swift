@@ -53,8 +53,7 @@ final class HTTP2Session {
     private var cost = 0
     private var isTurnOver: Bool { cost >= Self.turnCost }
 
-    /// - Parameter maxStreamCount: Nil if the client is `HTTP2Filter`, which has its own limits.
-    init(maxHeaderByteCount: Int, maxStreamCount: UInt32?, readBody: @escaping BodySource) {
+    init(maxHeaderByteCount: Int, maxStreamCount: UInt32, readBody: @escaping BodySource) {
         self.maxHeaderByteCount = maxHeaderByteCount
         unsafe self.readBody = readBody
         var options: OpaquePointer?
@@ -70,9 +69,8 @@ final class HTTP2Session {
         // The library requires `:authority`, which is optional and missing in HAProxy's health checks. `HTTP2Stream` checks requests.
         unsafe nghttp2_option_set_no_http_messaging(options, 1)
         unsafe nghttp2_option_set_max_send_header_block_length(options, 4 * maxHeaderByteCount)
-        if maxStreamCount == nil {
-            unsafe nghttp2_option_set_stream_reset_rate_limit(options, UInt64(Int32.max), UInt64(Int32.max))
-        }
+        // Clients cancel watches with resets. The turns limit their cost.
+        unsafe nghttp2_option_set_stream_reset_rate_limit(options, UInt64(Int32.max), UInt64(Int32.max))
         unsafe Self.setCallbacks(callbacks)
         guard
             unsafe nghttp2_session_server_new2(&session, callbacks, Unmanaged.passUnretained(self).toOpaque(), options)
@@ -82,7 +80,7 @@ final class HTTP2Session {
         let settings = [
             (NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, UInt32(window)),
             (NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, UInt32(maxHeaderByteCount)),
-            (NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, maxStreamCount ?? UInt32(Int32.max)),
+            (NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, min(maxStreamCount, UInt32(Int32.max))),
         ].map { nghttp2_settings_entry(settings_id: Int32($0.0.rawValue), value: $0.1) }
         unsafe nghttp2_submit_settings(session, 0, settings, settings.count)
         unsafe nghttp2_session_set_local_window_size(session, 0, 0, Int32(window))

@@ -13,6 +13,8 @@ package struct HTTPServerSettings: Sendable {
     package var maxBufferedByteCount = 512 << 20
     /// Maximum number of open connections and streams (`HTTPConnectionTable`).
     package var maxConnectionCount = 4096
+    /// Maximum number of concurrent streams of a connection with HTTP/2, unless `HTTP2Filter` limits them. The default is Go's.
+    package var maxStreamCount: UInt32 = 250
     /// Maximum total size of the long responses of exchanges that wait for their clients, in bytes. A single one may be longer.
     package var maxUnreadByteCount = 1 << 30
     /// Time in milliseconds that a client has at least for such a response, even if its memory is needed.
