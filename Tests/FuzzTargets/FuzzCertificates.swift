@@ -40,8 +40,6 @@ func fuzzCertificates(_ data: Bytes) {
         _ = PrivateKey(der: bytes)
     case 1: _ = (RevocationList(file: bytes), PEM.isTruncated(bytes))
     case 2:
-        for isTLS13 in [false, true] { _ = CertificateMessage.rejection(of: bytes, isTLS13: isTLS13) }
-        assertAlways(CertificateMessage.hidingCurves(in: bytes).count == bytes.count, "a message keeps its length")
         verify([bytes] + identity.chain, valid.policy)
         verifyAsTrusted([bytes], valid.policy)
     default:

@@ -26,7 +26,6 @@ struct ObjectID: Hashable {
     // Keys (RFC 3279, RFC 5480, RFC 8410).
     static let rsa = pkcs1(1)
     static let ellipticCurve = ObjectID(bytes: [0x2A, 0x86, 0x48, 0xCE, 0x3D, 2, 1])
-    static let sm2 = ObjectID(bytes: [0x2A, 0x81, 0x1C, 0xCF, 0x55, 1, 0x82, 0x2D])
     static let dsa = ObjectID(bytes: [0x2A, 0x86, 0x48, 0xCE, 0x38, 4, 1])
     static let ed25519 = ObjectID(bytes: [0x2B, 101, 112])
     static let p224 = ObjectID(bytes: [0x2B, 0x81, 4, 0, 33])

@@ -33,8 +33,6 @@ enum PublicKey {
                 (0..<3).allSatisfy({ _ in numbers.magnitude()?.isEmpty == false })
             else { return nil }
             self = .unsupported
-        // Go ignores the key, but OpenSSL would decode it like a key on any curve (`CertificateMessage`).
-        case .sm2: return nil
         default: self = .unsupported
         }
     }

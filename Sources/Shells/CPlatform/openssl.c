@@ -1,7 +1,9 @@
 #include "CPlatformOpenSSL.h"
 
 #include <malloc.h>
+#include <openssl/core_dispatch.h>
 #include <openssl/crypto.h>
+#include <openssl/provider.h>
 #include <stdlib.h>
 
 static _Thread_local long balance;
@@ -34,4 +36,38 @@ static void *allocate(size_t count, const char *file, int line) { return realloc
 __attribute__((constructor)) static void configure_openssl(void) {
     has_balance = CRYPTO_set_mem_functions(allocate, reallocate, release);
     OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
+}
+
+// MARK: A provider without decoders (provider-base(7))
+
+// The default provider, in a context of its own, so that the host's openssl.cnf does not select it.
+static OSSL_PROVIDER *complete;
+
+static const OSSL_ALGORITHM *query_operation(void *context, int operation, int *is_uncacheable) {
+    *is_uncacheable = 0;
+    return operation == OSSL_OP_DECODER ? NULL : OSSL_PROVIDER_query_operation(complete, operation, is_uncacheable);
+}
+
+static int get_capabilities(void *context, const char *name, OSSL_CALLBACK *callback, void *argument) {
+    return OSSL_PROVIDER_get_capabilities(complete, name, callback, argument);
+}
+
+static int start_provider(
+    const OSSL_CORE_HANDLE *handle, const OSSL_DISPATCH *core, const OSSL_DISPATCH **functions, void **context) {
+    static const OSSL_DISPATCH own[] = {
+        {OSSL_FUNC_PROVIDER_QUERY_OPERATION, (void (*)(void))query_operation},
+        {OSSL_FUNC_PROVIDER_GET_CAPABILITIES, (void (*)(void))get_capabilities},
+        {0, NULL},
+    };
+    *functions = own;
+    *context = OSSL_PROVIDER_get0_provider_ctx(complete);
+    return 1;
+}
+
+OSSL_LIB_CTX *martlet_openssl_new_context_without_decoders(void) {
+    OSSL_LIB_CTX *inner = OSSL_LIB_CTX_new(), *outer = OSSL_LIB_CTX_new();
+    complete = inner && outer ? OSSL_PROVIDER_load(inner, "default") : NULL;
+    bool is_loaded =
+        complete && OSSL_PROVIDER_add_builtin(outer, "martlet", start_provider) && OSSL_PROVIDER_load(outer, "martlet");
+    return is_loaded ? outer : NULL;
 }

@@ -1,7 +1,44 @@
 internal import COpenSSL
+internal import CPlatform
 
 /// Keeps OpenSSL's own rules away from certificates, so that only `CertificatePolicy` decides about them.
 enum OpenSSLCertificate {
+    /// The library context of all handshakes, in which OpenSSL leaves the keys of certificates encoded; nil without memory.
+    ///
+    /// OpenSSL would decode all keys of a chain before it calls the policy. A key on a curve with chosen parameters takes 0.4 s, and one
+    /// message can contain 265 of them. With OpenSSL 3.0, even an ordinary key takes a fifth of the time of a connection.
+    nonisolated(unsafe) static let library = unsafe martlet_openssl_new_context_without_decoders()
+
+    /// Decodes the key of a certificate that the policy has accepted. Returns false if the key is not supported.
+    static func decodeKey(of certificate: OpaquePointer?) -> Bool {
+        var (type, algorithm): (OpaquePointer?, UnsafeMutablePointer<X509_ALGOR>?)
+        var (start, count): (UnsafePointer<UInt8>?, Int32) = (nil, 0)
+        unsafe X509_PUBKEY_get0_param(&type, &start, &count, &algorithm, X509_get_X509_PUBKEY(certificate))
+        // `X509_set_pubkey` encodes the key again, which is fast only for the results of `d2i_PublicKey`.
+        var key: OpaquePointer?
+        defer { unsafe EVP_PKEY_free(key) }
+        switch unsafe OBJ_obj2nid(type) {
+        case NID_rsaEncryption: unsafe key = d2i_PublicKey(NID_rsaEncryption, nil, &start, Int(count))
+        case NID_ED25519: unsafe key = EVP_PKEY_new_raw_public_key(NID_ED25519, nil, start, Int(count))
+        case NID_X9_62_id_ecPublicKey:
+            unsafe key = namedCurve(algorithm?.pointee.parameter)
+            guard unsafe key != nil, unsafe d2i_PublicKey(NID_X9_62_id_ecPublicKey, &key, &start, Int(count)) != nil
+            else { return false }
+        default: return false
+        }
+        return unsafe key != nil && X509_set_pubkey(certificate, key) == 1
+    }
+
+    /// Returns a key that consists only of its curve; nil unless the parameter names a curve.
+    private static func namedCurve(_ parameter: UnsafePointer<ASN1_TYPE>?) -> OpaquePointer? {
+        guard unsafe parameter?.pointee.type == V_ASN1_OBJECT else { return nil }
+        var encoding: UnsafeMutablePointer<UInt8>?
+        let count = unsafe i2d_ASN1_TYPE(parameter, &encoding)
+        defer { unsafe CRYPTO_free(encoding, nil, 0) }
+        var start = unsafe UnsafePointer(encoding)
+        return count > 0 ? unsafe d2i_KeyParams(NID_X9_62_id_ecPublicKey, nil, &start, Int(count)) : nil
+    }
+
     /// Makes a certificate usable in every handshake. Its encoding stays the same. Must precede any other use of the certificate.
     ///
     /// Outside of its verification, OpenSSL requires `digitalSignature` for a key on an elliptic curve (TLS 1.2), and a signature whose

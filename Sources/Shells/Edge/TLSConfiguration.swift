@@ -43,7 +43,9 @@ final class TLSConfiguration: @unchecked Sendable {
         _ version: CertificateStore.Version, of store: CertificateStore, role: TLSContext.Role,
         identity: Certificates.Identity? = nil
     ) throws(NetworkError) {
-        guard let pointer = unsafe SSL_CTX_new(TLS_method()) else { throw Self.failure() }
+        guard let library = unsafe OpenSSLCertificate.library,
+            let pointer = unsafe SSL_CTX_new_ex(library, nil, TLS_method())
+        else { throw Self.failure() }
         unsafe self.pointer = pointer
         self.version = version
         self.identity = identity ?? (role == .client ? version.certificates.client : version.certificates.server)

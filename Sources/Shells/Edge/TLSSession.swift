@@ -32,8 +32,6 @@ final class TLSSession {
     private let party: CertificatePolicy.Party
     /// The other side's certificates and the decision about them; nil until they have arrived.
     private var verification: (credentials: Credentials, result: Result<CertificateIdentity, CertificateRejection>)?
-    /// The reason if the other side's certificates are malformed.
-    private var earlyRejection: CertificateRejection?
     /// The work of the current call of `read` or `continueHandshake`.
     private var turn = (readCount: 0, messageCount: 0)
     /// Whether OpenSSL has waited for the socket since it last returned data.
@@ -60,10 +58,9 @@ final class TLSSession {
         unsafe BIO_set_data(transport, Unmanaged.passUnretained(self).toOpaque())
         unsafe BIO_set_init(transport, 1)
         unsafe SSL_set_bio(ssl, transport, transport)
-        unsafe SSL_set_msg_callback(ssl) { isSent, _, contentType, start, count, ssl, _ in
+        unsafe SSL_set_msg_callback(ssl) { isSent, _, contentType, _, _, ssl, _ in
             guard isSent == 0, contentType == SSL3_RT_HANDSHAKE else { return }
-            let message = unsafe UnsafeMutableRawBufferPointer(start: .init(mutating: start), count: count)
-            unsafe TLSSession.owner(of: SSL_get_rbio(ssl)).received(message)
+            unsafe TLSSession.owner(of: SSL_get_rbio(ssl)).turn.messageCount += 1
         }
         guard case .server(let host) = party else {
             unsafe SSL_set_accept_state(ssl)
@@ -112,20 +109,6 @@ final class TLSSession {
         return .complete(identity)
     }
 
-    /// Counts a message of the handshake protocol, and hides the expensive keys of malformed certificates (`CertificateMessage`).
-    ///
-    /// Only this callback precedes the decoding, and it cannot end the handshake. It therefore changes the message in OpenSSL's buffer,
-    /// and `verify` rejects the result with the usual alert.
-    private func received(_ message: UnsafeMutableRawBufferPointer) {
-        turn.messageCount += 1
-        guard unsafe message.first == UInt8(SSL3_MT_CERTIFICATE) else { return }
-        let target = unsafe UnsafeMutableRawBufferPointer(rebasing: message.dropFirst(Int(SSL3_HM_HEADER_LENGTH)))
-        let (body, isTLS13) = unsafe (Bytes(target), SSL_version(ssl) == TLS1_3_VERSION)
-        guard let rejection = CertificateMessage.rejection(of: body, isTLS13: isTLS13) else { return }
-        earlyRejection = rejection
-        unsafe target.copyBytes(from: CertificateMessage.hidingCurves(in: body))
-    }
-
     /// Decides about the other side's certificates, in place of OpenSSL's verification.
     static func verify(_ store: OpaquePointer?) -> Int32 {
         let ssl = unsafe OpaquePointer(X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx()))
@@ -139,9 +122,9 @@ final class TLSSession {
             }
         }
         let credentials = Credentials(chain: chain, party: session.party)
-        let result =
-            session.earlyRejection.map(Result.failure)
-            ?? session.configuration.identities.verify(credentials, unixSeconds: TLSContext.unixSeconds())
+        var result = session.configuration.identities.verify(credentials, unixSeconds: TLSContext.unixSeconds())
+        let leaf = unsafe X509_STORE_CTX_get0_cert(store)
+        if case .success = result, unsafe !OpenSSLCertificate.decodeKey(of: leaf) { result = .failure(.unsupportedKey) }
         session.verification = (credentials, result)
         guard case .success = result else {
             // This error selects the alert `bad certificate`.
@@ -149,7 +132,7 @@ final class TLSSession {
             return 0
         }
         // OpenSSL has no rule for the certificate of a client.
-        if case .server = session.party { unsafe OpenSSLCertificate.exempt(X509_STORE_CTX_get0_cert(store)) }
+        if case .server = session.party { unsafe OpenSSLCertificate.exempt(leaf) }
         return 1
     }
 
