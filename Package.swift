@@ -463,7 +463,7 @@ let package = Package(
             of: "HTTP",
             [
                 "CGRPCShim", "Edge", "HTTPMessages", "Primitives", "RawSockets",
-                .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOEmbedded", package: "swift-nio"),
             ]),
         tests(of: "PeerProtocol", ["EtcdMessages", "Environment", "HTTPMessages", "Membership", "Primitives"]),
         tests(of: "PeerAPI", ["EtcdMessages", "HTTPMessages", "Membership", "Node", "PeerProtocol", "Primitives"]),

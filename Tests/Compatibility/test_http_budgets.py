@@ -1,6 +1,7 @@
 """Tests the budgets of plain HTTP: slots, turns and memory (docs/internals/grpc.md). etcd has no such limits."""
 import contextlib
 import itertools
+import os
 import socket
 import struct
 import time
@@ -16,7 +17,7 @@ from support.http2 import DATA, END_HEADERS, END_STREAM, HEADERS, PING, PREFACE,
 from support.http2_client import HTTP2Client
 from support.http_client import HTTPClient
 from support.ports import Certificates, SecureServer, free_endpoint, set_flag
-from support.servers import Server, wait_until
+from support.servers import Server, log_records, wait_until
 
 
 @contextlib.contextmanager
@@ -252,6 +253,20 @@ def test_ignored_frames_use_no_memory(port: str, tmp_path: Path) -> None:
             client.send(frames[5:] + frames[:5])
         megabytes = server.memory("RssAnon") >> 20
         check(f"{port} port: 70 MB of short frames need at most 40 MB", megabytes <= 40, f"{megabytes} MB")
+
+
+def test_connections_with_little_memory() -> None:
+    with PlainServer(WITH_LITTLE_MEMORY) as server, idle_connections(server, server.endpoint, 1500, OPENINGS["HTTP"]):
+        is_limited = wait_until(lambda: 1024 <= len(os.listdir(f"/proc/{server.process.pid}/fd")) <= 1100, PATIENCE)
+        check("512 MiB permit 1,024 of 1,500 idle connections", is_limited, len(os.listdir(f"/proc/{server.process.pid}/fd")))
+
+
+def test_long_host_in_the_log() -> None:
+    with Server(flags=["--host-whitelist", "127.0.0.1"]) as server, socket.create_connection(server.endpoint.split(":"), PATIENCE) as connection:
+        connection.sendall(b"GET /version HTTP/1.1\r\nHost: " + b"a" * 60_000 + b"\r\n\r\n")
+        assert wait_until(lambda: any("host" in record for record in log_records(server.log)))
+        lengths = [len(record["host"]) for record in log_records(server.log) if "host" in record]
+        check("the log has the first 255 bytes of a rejected host", lengths == [255], lengths)
 
 
 def test_long_queries() -> None:

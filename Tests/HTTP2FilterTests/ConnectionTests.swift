@@ -5,7 +5,7 @@ import Testing
 /// The handshake, the checks of frames, settings and pings.
 @Suite struct ConnectionTests {
     @Test func handshakeAnnouncesLimitsAndWaitsForCompleteInput() {
-        let harness = Harness(shakesHands: false) { $0.maxConcurrentStreams = 7 }
+        let harness = Harness(servesHTTP: false, shakesHands: false) { $0.maxConcurrentStreams = 7 }
         let settings = Frame.settings(
             (.initialWindowSize, 1 << 20), (.maxHeaderListSize, 1 << 20), (.maxConcurrentStreams, 7))
         #expect(harness.takeOutput() == [settings, .windowUpdate(0, 16 << 20 - 65_535)])

@@ -23,6 +23,17 @@ import Testing
         #expect((policy.rejection([leaf(name)], of: .server(host: host)) == nil) == isAccepted)
     }
 
+    @Test func rejectionsShortenTheNamesOfStrangers() throws {
+        let name = String(repeating: "a", count: 10_000)
+        let (signer, impostor) = (
+            TestCertificate(name, Extension.authority), TestCertificate(name, Extension.authority)
+        )
+        let chain = [TestCertificate("leaf").signed(by: signer), impostor.selfSigned]
+        let policy = try CertificatePolicy(trusting: root.selfSigned)
+        let text = try #require(policy.rejection(chain, of: .client(address: nil))).description
+        #expect(text.contains("aaa") && text.count < 1000)
+    }
+
     @Test func discoveryDomain() throws {
         var policy = try CertificatePolicy(trusting: root.selfSigned)
         let chain = [leaf(host("etcd"))]
