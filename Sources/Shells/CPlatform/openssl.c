@@ -31,16 +31,16 @@ static void *reallocate(void *memory, size_t count, const char *file, int line) 
 
 static void *allocate(size_t count, const char *file, int line) { return reallocate(NULL, count, file, line); }
 
-// Both settings have an effect only before any other use of the library. By default, OpenSSL frees its state when the process exits,
-// although other threads can still use it.
+// These settings have an effect only before any other use of the library. By default, OpenSSL frees its state when the process exits,
+// although other threads can still use it. It would also read the host's openssl.cnf, which can remove algorithms that etcd uses.
 __attribute__((constructor)) static void configure_openssl(void) {
     has_balance = CRYPTO_set_mem_functions(allocate, reallocate, release);
-    OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
+    OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT | OPENSSL_INIT_NO_LOAD_CONFIG, NULL);
 }
 
 // MARK: A provider without decoders (provider-base(7))
 
-// The default provider, in a context of its own, so that the host's openssl.cnf does not select it.
+// The default provider, in a context of its own.
 static OSSL_PROVIDER *complete;
 
 static const OSSL_ALGORITHM *query_operation(void *context, int operation, int *is_uncacheable) {

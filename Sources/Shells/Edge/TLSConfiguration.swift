@@ -6,7 +6,7 @@ internal import X509
 
 /// OpenSSL's settings for one version of the certificates.
 ///
-/// Every setting is explicit, because OpenSSL also reads the host's `openssl.cnf`. The defaults are those of Go 1.26
+/// Every setting is explicit, because OpenSSL's defaults depend on its version. The defaults are those of Go 1.26
 /// (`crypto/tls/defaults.go`).
 ///
 /// `@unchecked Sendable`: OpenSSL synchronizes the use of a context that is not changed.
