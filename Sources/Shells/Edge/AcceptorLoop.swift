@@ -41,8 +41,6 @@ final class AcceptorLoop {
 
     /// The content type of a TLS record with a handshake (RFC 8446, section 5.1).
     private static let handshakeRecord: UInt8 = 0x16
-    /// Number of further steps of handshakes for each new handshake. An ordinary handshake needs one or two.
-    private static let stepsPerHandshake = 4
     /// Number of connections that a listener accepts per poll.
     private static let acceptBatchCount = 64
     /// Pause in nanoseconds of a listener after the system has run out of descriptors or memory.
@@ -58,11 +56,7 @@ final class AcceptorLoop {
     private let poller: Poller
     private var arrivals = EvictionOrder<Arrival>()
     private var handshakes: HandshakeBudget<Arrival>
-    /// Connections that wait for the first or for a further step of their handshakes, which can take tens of milliseconds.
-    private var starting = RoundRobinQueue<Arrival>()
-    private var continuing = RoundRobinQueue<Arrival>()
-    /// Number of further steps since the latest first step.
-    private var stepCount = 0
+    private var steps = HandshakeQueue<Arrival>()
     private var nextNumber: UInt64 = 0
     private var nextServer = 0
     private var isStopped = false
@@ -166,31 +160,17 @@ final class AcceptorLoop {
         }
     }
 
-    private var hasQueuedSteps: Bool { !starting.isEmpty || !continuing.isEmpty }
-
     private func enqueue(_ arrival: Arrival) {
         guard !exchange(&arrival.isQueued, with: true) else { return }
-        if !hasQueuedSteps { poller.enqueue { [self] in takeTurn() } }
-        if arrival.connection.tls == nil {
-            starting.append(arrival, from: arrival.network)
-        } else {
-            continuing.append(arrival, from: arrival.network)
-        }
-    }
-
-    /// Handshakes in progress mostly precede new handshakes, which could otherwise evict them. Neither kind can exclude the other.
-    private func nextStep() -> Arrival? {
-        if stepCount < Self.stepsPerHandshake || starting.isEmpty, let arrival = continuing.next() {
-            stepCount += 1
-            return arrival
-        }
-        stepCount = 0
-        return starting.next()
+        if steps.isEmpty { poller.enqueue { [self] in takeTurn() } }
+        steps.append(arrival, from: arrival.network, isFirstStep: arrival.connection.tls == nil)
     }
 
     private func takeTurn() {
-        guard let arrival = nextStep() else { return }
-        if hasQueuedSteps { poller.enqueue { [self] in takeTurn() } }
+        guard let arrival = steps.next() else { return }
+        if !steps.isEmpty { poller.enqueue { [self] in takeTurn() } }
+        let start = Poller.time()
+        defer { steps.charge(nanoseconds: Poller.time() - start) }
         arrival.isQueued = false
         guard arrival.state == .handshaking, let context = arrival.services.tls else { return }
         let connection = arrival.connection
@@ -236,6 +216,7 @@ final class AcceptorLoop {
             arrival.services.tls?.store.reportRejection(arrival.connection.origin.address, rejection)
             return reject(arrival)
         }
+        if arrival.connection.origin.commonName != nil { steps.markKnown(arrival.network) }
         arrival.state = .sniffing
         sniff(arrival)
     }

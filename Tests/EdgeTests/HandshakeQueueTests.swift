@@ -1,0 +1,50 @@
+import Testing
+
+@testable import Edge
+
+@Suite struct HandshakeQueueTests {
+    /// Performs all steps. Each element is its own duration.
+    private func drain(_ queue: inout HandshakeQueue<UInt64>) -> [UInt64] {
+        var order: [UInt64] = []
+        while let step = queue.next() {
+            queue.charge(nanoseconds: step)
+            order.append(step)
+        }
+        #expect(queue.isEmpty)
+        return order
+    }
+
+    @Test func knownNetworksShareHalfOfTheTime() {
+        var queue = HandshakeQueue<UInt64>()
+        queue.markKnown(0)
+        for network in 1...UInt64(4) { queue.append(30, from: network, isFirstStep: false) }
+        for _ in 0..<7 { queue.append(10, from: 0, isFirstStep: true) }
+        #expect(drain(&queue) == [30, 10, 10, 10, 30, 10, 10, 10, 30, 10, 30])
+    }
+
+    @Test func slowKnownNetworksExcludeNoOthers() {
+        var queue = HandshakeQueue<UInt64>()
+        queue.markKnown(0)
+        for _ in 0..<2 {
+            queue.append(100, from: 0, isFirstStep: true)
+            queue.append(0, from: 1, isFirstStep: true)
+        }
+        #expect(drain(&queue) == [0, 100, 0, 100])
+    }
+
+    @Test func furtherStepsMostlyPrecedeFirstSteps() {
+        var queue = HandshakeQueue<UInt64>()
+        for _ in 0..<2 { queue.append(1, from: 0, isFirstStep: true) }
+        for _ in 0..<6 { queue.append(2, from: 0, isFirstStep: false) }
+        #expect(drain(&queue) == [2, 2, 2, 2, 1, 2, 2, 1])
+    }
+
+    @Test func latestNetworkIsKnownAboveTheLimit() {
+        var queue = HandshakeQueue<UInt64>()
+        let last = UInt64(2 * HandshakeQueue<UInt64>.maxKnownCount)
+        for network in 0...last { queue.markKnown(network) }
+        for network in last + 1...last + 2 { queue.append(2, from: network, isFirstStep: true) }
+        queue.append(1, from: last, isFirstStep: true)
+        #expect(drain(&queue) == [2, 1, 2])
+    }
+}
