@@ -14,7 +14,7 @@ from typing import Dict, Iterator, Optional, Sequence
 import pytest
 
 from support.capacity import FEW_DESCRIPTORS, OPENINGS, PATIENCE, WITH_FEW_DESCRIPTORS, WITH_LITTLE_MEMORY, PlainServer, failure, idle_connections, put_failure
-from support.certificates import Authority, client_hello
+from support.certificates import Authority, client_hello, openssl
 from support.checks import check, note
 from support.cluster import Cluster, Location, Member, Settings, command_line
 from support.http2_client import HTTP2Client
@@ -130,18 +130,35 @@ def expensive_certificate(algorithm: str) -> bytes:
 CURVE_ALGORITHMS = {"EC": "1.2.840.10045.2.1", "SM2": "1.2.156.10197.1.301"}
 
 
-@pytest.mark.parametrize("algorithm", CURVE_ALGORITHMS)
-def test_expensive_curves_with_tls12(algorithm: str, tmp_path: Path) -> None:
-    certificates = Certificates(str(tmp_path))
+def tls12_hello(certificates: Certificates) -> bytes:
+    """Returns a ClientHello after which the client's certificates are not encrypted."""
     context, output = certificates.context(), ssl.MemoryBIO()
     context.maximum_version = ssl.TLSVersion.TLSv1_2
     with contextlib.suppress(ssl.SSLWantReadError):
         context.wrap_bio(ssl.MemoryBIO(), output, server_hostname="localhost").do_handshake()
+    return output.read()
+
+
+def test_unknown_key_algorithm(tmp_path: Path) -> None:
+    """OpenSSL 3.2 and later would keep memory for each algorithm that they parse."""
+    certificates = Certificates(str(tmp_path))
+    message = handshake_records(11, vector(vector(expensive_certificate("1.2.3.4"), 3), 3))
+    with SecureServer(certificates, ["--peer-trusted-ca-file", certificates.authority.certificate]) as server, \
+            socket.create_connection(("127.0.0.1", int(server.peer.split(":")[1])), PATIENCE) as connection:
+        connection.sendall(tls12_hello(certificates) + message)
+        response = connection.makefile("rb").read()
+        is_logged = wait_until(lambda: "unsupported type of public key" in server.log_tail(), PATIENCE)
+        check("OpenSSL finds no certificate, and the log has the reason", response.endswith(b"\2\x32") and is_logged, (response[-7:], server.log_tail()))
+
+
+@pytest.mark.parametrize("algorithm", CURVE_ALGORITHMS)
+def test_expensive_curves_with_tls12(algorithm: str, tmp_path: Path) -> None:
+    certificates = Certificates(str(tmp_path))
     message = handshake_records(11, vector(50 * vector(expensive_certificate(CURVE_ALGORITHMS[algorithm]), 3), 3))
     with SecureServer(certificates, ["--peer-trusted-ca-file", certificates.authority.certificate]) as server:
         start = server.cpu_seconds()
         with socket.create_connection(("127.0.0.1", int(server.peer.split(":")[1])), 60) as connection:
-            connection.sendall(output.read() + message)
+            connection.sendall(tls12_hello(certificates) + message)
             response = connection.makefile("rb").read()
         seconds = server.cpu_seconds() - start
         check("the alert bad certificate needs at most 0.5 s of CPU time", response.endswith(b"\2\x2a") and seconds <= 0.5, f"{seconds:.2f} s {response[-7:]}")
@@ -160,6 +177,39 @@ def test_expensive_curves_with_tls13(tmp_path: Path) -> None:
         problem = failure(server.endpoint, "/version", context)
         seconds = server.cpu_seconds() - start
         check("the alert bad certificate needs at most 0.3 s of CPU time", "BAD_CERTIFICATE" in problem and seconds <= 0.3, f"{seconds:.2f} s {problem}")
+
+
+def test_strangers_do_not_delay_a_known_peer(tmp_path: Path) -> None:
+    """Each of 60 addresses sends three chains that need 100 signature checks."""
+    certificates = Certificates(str(tmp_path))
+    peer = certificates.context(pair=(certificates.certificate, certificates.key))
+    for name in ("junk", "impostor"):
+        openssl("req", "-config", "/dev/null", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-384", "-nodes", "-subj", "/CN=junk", "-outform", "DER",
+                "-addext", "basicConstraints=CA:true", "-addext", f"subjectAltName=DNS:{name}", "-keyout", "key", "-out", name, cwd=str(tmp_path))
+    chain = vector((tmp_path / "junk").read_bytes(), 3) + 100 * vector((tmp_path / "impostor").read_bytes(), 3)
+    attack = tls12_hello(certificates) + handshake_records(11, vector(chain, 3))
+    with SecureServer(certificates, ["--peer-trusted-ca-file", certificates.authority.certificate]) as server, contextlib.ExitStack() as stack:
+        assert not failure(server.peer, "/version", peer)
+        poll = select.poll()
+        for number in range(180):
+            connection = stack.enter_context(socket.create_connection(("127.0.0.1", int(server.peer.split(":")[1])), PATIENCE, (f"127.0.1.{number % 60}", 0)))
+            connection.sendall(attack)
+            poll.register(connection, select.POLLRDHUP)
+        before = len(poll.poll(0))
+        problem = failure(server.peer, "/version", peer)
+        count = len(poll.poll(0)) - before
+        check("fewer than 30 of them precede the handshake of a known peer", not problem and before < 120 and count < 30, (problem, before, count))
+
+
+def test_configuration_of_openssl_is_ignored(tmp_path: Path) -> None:
+    """No algorithm has the required property."""
+    certificates, path = Certificates(str(tmp_path)), tmp_path / "openssl.cnf"
+    path.write_text("openssl_conf = init\n[init]\nalg_section = algorithms\n[algorithms]\ndefault_properties = fips=yes\n", encoding="ascii")
+    server = SecureServer(certificates, ["--trusted-ca-file", certificates.authority.certificate], (certificates.certificate, certificates.key))
+    server.command[:0] = ["env", f"OPENSSL_CONF={path}"]
+    with server, server.client() as client:
+        problem = client.rejection("KV/Put", key=b"k")
+        check("a member serves TLS although openssl.cnf requires FIPS", not problem, problem)
 
 
 def test_crowd_of_handshakes(tmp_path: Path) -> None:

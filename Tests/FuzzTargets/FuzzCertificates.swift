@@ -40,6 +40,13 @@ func fuzzCertificates(_ data: Bytes) {
         _ = PrivateKey(der: bytes)
     case 1: _ = (RevocationList(file: bytes), PEM.isTruncated(bytes))
     case 2:
+        // The vectors of a list with one certificate, so that the input reaches both the framing and the certificate.
+        let lengths = [3, 0].flatMap { extra in
+            [16, 8, 0].map { UInt8(truncatingIfNeeded: (bytes.count + extra) >> $0) }
+        }
+        for body in [bytes, lengths + bytes] {
+            for isTLS13 in [false, true] { _ = CertificateMessage.rejection(of: body, isTLS13: isTLS13) }
+        }
         verify([bytes] + identity.chain, valid.policy)
         verifyAsTrusted([bytes], valid.policy)
     default:

@@ -4,6 +4,7 @@ package import Primitives
 package enum CertificateRejection: Error, Equatable, Sendable, CustomStringConvertible {
     case noCertificate
     case malformed(MalformedCertificate)
+    case tooManyCertificates
     case keyTooLarge
     case unsupportedKey
     case unhandledCriticalExtension
@@ -31,6 +32,7 @@ package enum CertificateRejection: Error, Equatable, Sendable, CustomStringConve
         switch self {
         case .noCertificate: "tls: client didn't provide a certificate"
         case .malformed(let error): "tls: failed to parse certificate: \(error)"
+        case .tooManyCertificates: "tls: more than \(CertificateMessage.maxCount) certificates"
         case .keyTooLarge: "tls: certificate contains an RSA key larger than \(CertificatePolicy.maxRSABitCount) bits"
         case .unsupportedKey: "tls: certificate contains an unsupported type of public key"
         case .unhandledCriticalExtension: "x509: unhandled critical extension"

@@ -32,6 +32,8 @@ final class TLSSession {
     private let party: CertificatePolicy.Party
     /// The other side's certificates and the decision about them; nil until they have arrived.
     private var verification: (credentials: Credentials, result: Result<CertificateIdentity, CertificateRejection>)?
+    /// The reason if OpenSSL must not parse the other side's certificates.
+    private var earlyRejection: CertificateRejection?
     /// The work of the current call of `read` or `continueHandshake`.
     private var turn = (readCount: 0, messageCount: 0)
     /// Whether OpenSSL has waited for the socket since it last returned data.
@@ -58,9 +60,10 @@ final class TLSSession {
         unsafe BIO_set_data(transport, Unmanaged.passUnretained(self).toOpaque())
         unsafe BIO_set_init(transport, 1)
         unsafe SSL_set_bio(ssl, transport, transport)
-        unsafe SSL_set_msg_callback(ssl) { isSent, _, contentType, _, _, ssl, _ in
+        unsafe SSL_set_msg_callback(ssl) { isSent, _, contentType, start, count, ssl, _ in
             guard isSent == 0, contentType == SSL3_RT_HANDSHAKE else { return }
-            unsafe TLSSession.owner(of: SSL_get_rbio(ssl)).turn.messageCount += 1
+            let message = unsafe UnsafeMutableRawBufferPointer(start: .init(mutating: start), count: count)
+            unsafe TLSSession.owner(of: SSL_get_rbio(ssl)).received(message)
         }
         guard case .server(let host) = party else {
             unsafe SSL_set_accept_state(ssl)
@@ -95,6 +98,7 @@ final class TLSSession {
             switch end(after: outcome) {
             case nil: return .inProgress
             case .failed(let error)?:
+                if let earlyRejection { return .failed(.tls("\(earlyRejection)")) }
                 if case .failure(let rejection)? = verification?.result { return .failed(.tls("\(rejection)")) }
                 return .failed(error)
             default: return .failed(.closed)
@@ -107,6 +111,19 @@ final class TLSSession {
         }
         context.remember(socket.descriptor, credentials, version: configuration.version.number)
         return .complete(identity)
+    }
+
+    /// Counts a message of the handshake protocol, and applies the limits of `CertificateMessage`.
+    ///
+    /// Only this callback precedes OpenSSL's parser, and it cannot end the handshake. It therefore erases a rejected message in OpenSSL's
+    /// buffer, which causes the alert `decode error`.
+    private func received(_ message: UnsafeMutableRawBufferPointer) {
+        turn.messageCount += 1
+        guard unsafe message.first == UInt8(SSL3_MT_CERTIFICATE) else { return }
+        let body = unsafe UnsafeMutableRawBufferPointer(rebasing: message.dropFirst(Int(SSL3_HM_HEADER_LENGTH)))
+        earlyRejection = unsafe CertificateMessage.rejection(
+            of: Bytes(body), isTLS13: SSL_version(ssl) == TLS1_3_VERSION)
+        if earlyRejection != nil { unsafe body.initializeMemory(as: UInt8.self, repeating: 0) }
     }
 
     /// Decides about the other side's certificates, in place of OpenSSL's verification.
