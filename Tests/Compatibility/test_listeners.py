@@ -417,6 +417,15 @@ def test_lookups(case: str) -> None:
         check(f"a member finds its peer with {case}", select.select([peer], [], [], 2 * PATIENCE)[0], host)
 
 
+def test_listener_prefers_ipv4() -> None:
+    """Without `multi on`, the C library returns only the first line."""
+    server = Server()
+    set_flag(server, "--listen-client-urls", "http://" + server.endpoint.replace("127.0.0.1", "localhost"))
+    with system_file("/etc/hosts", "::1 localhost\n127.0.0.1 localhost\n"), system_file("/etc/host.conf", ""), contextlib.closing(server):
+        server.launch()
+        check("a listener for localhost has the address 127.0.0.1", wait_until(lambda: not failure(server.endpoint, "/version"), 2 * PATIENCE), server.log_tail())
+
+
 def test_names_of_a_source_address(tmp_path: Path) -> None:
     """A wildcard must match one of the names from the reverse lookup of the peer's address (client/pkg/transport/listener_tls.go)."""
     certificates = Certificates(str(tmp_path))

@@ -12,7 +12,7 @@ import Testing
 
     /// Returns a socket that reserves a port without listening.
     private func boundSocket() throws -> (descriptor: Int32, port: UInt16) {
-        let name = try SocketName(host: "127.0.0.1", port: 0, isNumeric: true)
+        let name = try SocketName(host: "127.0.0.1", port: 0)
         let descriptor = try name.openSocket()
         try #require(name.pass { bind(descriptor, $0, $1) } == 0)
         return (descriptor, SocketName(of: descriptor, isRemote: false).port)

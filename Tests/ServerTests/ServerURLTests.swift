@@ -17,7 +17,7 @@ import Testing
         let error = NetworkError.listen(address, .system(call: "bind", errorNumber: 98))
         #expect(error.description == "listen tcp 127.0.0.1:2379: bind: address already in use")
         let unknown = NetworkError.listen(
-            ListenAddress(host: "::1", port: 1), .unresolvedHost("nest", reason: "no such host"))
+            ListenAddress(host: "::1", port: 1), .failedLookup("lookup nest: no such host"))
         #expect(unknown.description == "listen tcp [::1]:1: lookup nest: no such host")
     }
 }

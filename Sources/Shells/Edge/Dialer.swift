@@ -100,22 +100,21 @@ private final class Dial {
             remaining = [(name, "unix \(path)")]
             tryNext()
         case .host(let host, let port):
-            if (try? SocketName(host: host, port: 0, isNumeric: true)) != nil { return resolved([host], host, port) }
-            nonisolated(unsafe) let proceed = { [self] (addresses: [String]) in resolved(addresses, host, port) }
-            NameResolver.lookUp(host) { [poller] result in poller.enqueue { unsafe proceed((try? result.get()) ?? []) }
-            }
+            if (try? SocketName(host: host, port: 0)) != nil { return resolved(.success([host]), port) }
+            nonisolated(unsafe) let proceed = { [self] in resolved($0, port) }
+            NameResolver.lookUp(host) { [poller] result in poller.enqueue { unsafe proceed(result) } }
         }
     }
 
-    private func resolved(_ addresses: [String], _ host: String, _ port: Int) {
+    private func resolved(_ result: Result<[String], NameResolver.Failure>, _ port: Int) {
+        if case .failure(let error) = result { firstError = .dial(address: "tcp", .failedLookup(error.description)) }
         let port = UInt16(clamping: port)
         remaining =
-            addresses.compactMap { address in
-                (try? SocketName(host: address, port: port, isNumeric: true)).map {
+            ((try? result.get()) ?? []).compactMap { address in
+                (try? SocketName(host: address, port: port)).map {
                     ($0, "tcp \(ListenAddress(host: address, port: port))")
                 }
             }[...]
-        if remaining.isEmpty { firstError = .dial(address: "tcp", .unresolvedHost(host, reason: "no such host")) }
         tryNext()
     }
 
@@ -152,7 +151,7 @@ private final class Dial {
         if name.family != AF_UNIX {
             SocketOptions.configureTCP(descriptor)
             if let host = settings.localHost {
-                let local = try SocketName(host: host, port: 0, isNumeric: true)
+                let local = try SocketName(host: host, port: 0)
                 guard unsafe local.pass(to: { unsafe bind(descriptor, $0, $1) }) == 0 else {
                     throw NetworkError(call: "bind")
                 }

@@ -1,4 +1,5 @@
 internal import Glibc
+internal import Platform
 
 /// An address on which a server listens: a host with a TCP port, or the path of a Unix socket.
 package enum ListenAddress: Hashable, Sendable, CustomStringConvertible {
@@ -70,13 +71,17 @@ package enum ListenAddress: Hashable, Sendable, CustomStringConvertible {
         switch self {
         case .unixSocket(let path): name = try SocketName(path: path)
         case .tcp(let host, let port):
-            let requested = try SocketName(host: host.isEmpty ? "::" : host, port: port, isNumeric: false)
+            let requested = try SocketName(host: host.isEmpty ? "::" : Self.address(of: host), port: port)
             guard requested.address.allSatisfy({ $0 == 0 }) else { return (requested, try requested.openSocket()) }
-            let both = try SocketName(host: "::", port: port, isNumeric: true)
+            let both = try SocketName(host: "::", port: port)
             if let descriptor = try? both.openSocket() { return (both, descriptor) }
-            name = try SocketName(host: "0.0.0.0", port: port, isNumeric: true)
+            name = try SocketName(host: "0.0.0.0", port: port)
         }
         return (name, try name.openSocket())
+    }
+
+    private static func address(of host: String) throws(NetworkError) -> String {
+        do { return try NameResolver.address(of: host) } catch { throw .failedLookup(error.description) }
     }
 
     /// Removes the file of a closed Unix socket.

@@ -5,8 +5,8 @@ internal import Platform
 package indirect enum NetworkError: Error, Hashable, Sendable, CustomStringConvertible {
     /// An address is malformed or has no port.
     case malformedAddress(String)
-    /// A host name has no address; the resolver's reason is given.
-    case unresolvedHost(String, reason: String)
+    /// A host name has no address; the resolver's text is given.
+    case failedLookup(String)
     /// The limit of open files is too low for a server.
     case descriptorLimitTooLow(Int32)
     /// A system call failed.
@@ -29,7 +29,7 @@ package indirect enum NetworkError: Error, Hashable, Sendable, CustomStringConve
     package var description: String {
         switch self {
         case .malformedAddress(let text): "\"\(text)\" does not have the form host:port"
-        case .unresolvedHost(let host, let reason): "lookup \(host): \(reason)"
+        case .failedLookup(let text): text
         case .descriptorLimitTooLow(let limit): "the limit of \(limit) open files is too low"
         case .system(let call, let number): "\(call): \(SystemError.text(number))"
         case .timeout: "i/o timeout"

@@ -9,26 +9,18 @@ struct SocketName {
     /// Maximum length of the path of a Unix socket in bytes.
     static let maxPathByteCount = 107
 
-    /// Returns the first IPv4 address of a host, or its first address if it has no IPv4 address, as Go does.
-    ///
-    /// - Parameter isNumeric: True to reject a host name. Otherwise, the lookup blocks.
-    init(host: String, port: UInt16, isNumeric: Bool) throws(NetworkError) {
+    /// - Parameter host: A numeric address, which can have a zone.
+    init(host: String, port: UInt16) throws(NetworkError) {
         var hints = unsafe addrinfo()
         unsafe hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
-        unsafe hints.ai_flags = isNumeric ? AI_NUMERICHOST : 0
+        unsafe hints.ai_flags = AI_NUMERICHOST
         var list: UnsafeMutablePointer<addrinfo>?
-        let outcome = unsafe getaddrinfo(host, String(port), &hints, &list)
-        guard outcome == 0, let first = unsafe list else {
-            throw .unresolvedHost(host, reason: unsafe String(cString: gai_strerror(outcome)))
+        guard unsafe getaddrinfo(host, String(port), &hints, &list) == 0, let first = unsafe list else {
+            throw .malformedAddress(host)
         }
         defer { unsafe freeaddrinfo(first) }
-        var chosen = unsafe first
-        while unsafe chosen.pointee.ai_family != AF_INET, let next = unsafe chosen.pointee.ai_next {
-            unsafe chosen = next
-        }
-        if unsafe chosen.pointee.ai_family != AF_INET { unsafe chosen = first }
-        length = unsafe chosen.pointee.ai_addrlen
-        _ = unsafe memcpy(&storage, chosen.pointee.ai_addr, Int(length))
+        length = unsafe first.pointee.ai_addrlen
+        _ = unsafe memcpy(&storage, first.pointee.ai_addr, Int(length))
     }
 
     init(path: String) throws(NetworkError) {
