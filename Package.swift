@@ -251,7 +251,7 @@ let package = Package(
                 .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOHTTP1", package: "swift-nio"),
                 .product(name: "NIOWebSocket", package: "swift-nio"),
             ]),
-        shell("Configuration", ["Membership", "Node", "Platform", "Primitives"]),
+        shell("Configuration", ["HTTPMessages", "Membership", "Node", "Platform", "Primitives"]),
         shell(
             "PeerTransport",
             [

@@ -17,8 +17,10 @@ import Testing
     }
 
     /// etcd 3.6.14 listens on these files.
-    @Test(arguments: ["unix://@a:0": "a:0", "unixs://u:p@c": "c", "unix://@/run/a": "/run/a", "unix:///a@b": "/a@b"])
-    func socketFilesOmitUserInformation(text: String, path: String) throws {
+    @Test(arguments: [
+        "unix://@a:0": "a:0", "unixs://u:p@c": "c", "unix://@/run/a": "/run/a", "unix:///a@b%20c": "/a@b c",
+    ])
+    func socketFiles(text: String, path: String) throws {
         #expect(try ServerURL(text).host == path)
     }
 }

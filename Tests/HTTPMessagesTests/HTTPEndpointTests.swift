@@ -12,6 +12,7 @@ import Testing
         #expect(address("http://[fe80::1%25eth0]:1") == .host("fe80::1%eth0", port: 1))
         #expect(address("http://caf%C3%A9:") == .host("café", port: 80))
         #expect(address("unix://a.sock:2380") == .socketFile("a.sock:2380"))
+        #expect(address("unix://user@/a%20b") == .socketFile("/a b"))
         #expect(HTTPEndpoint(Bytes(text: "https://a:1"))?.isSecure == true)
         for bad in [
             "zz", "", "http://", "http://a:x", "http://a:70000", "http://a:1:2", "http://[::1", "unix://", "ftp://a",

@@ -36,13 +36,20 @@ package struct HTTPEndpoint: Hashable, Sendable {
             self.authority = String(authority)
             address = .host(name, port: port)
         case "unix", "unixs":
-            // As in etcd, the file name consists of host, port and path.
-            guard !rest.isEmpty else { return nil }
+            guard let path = Self.socketPath(rest), !path.isEmpty else { return nil }
             isSecure = scheme == "unixs"
             authority = String(rest)
-            address = .socketFile(String(rest))
+            address = .socketFile(path)
         default: return nil
         }
+    }
+
+    /// Returns the file for the text between a URL's `//` and its query; nil if an escape is malformed.
+    ///
+    /// As in etcd, it consists of host, port and path. The text before an @ is user information, so no URL names an abstract socket.
+    package static func socketPath(_ text: Substring) -> String? {
+        let start = text.prefix { $0 != "/" }.lastIndex(of: "@").map(text.index(after:)) ?? text.startIndex
+        return PercentEncoding.decode(ArraySlice(text[start...].utf8))
     }
 
     /// Returns the host, without brackets but with its percent escapes, and the port. As in Go, the port may be missing or

@@ -1,3 +1,5 @@
+internal import HTTPMessages
+
 /// A URL on which a member listens or which it advertises (etcd v3.6 `client/pkg/types/urls.go`): `http://host:port`
 /// or `unix://path`; with TLS, `https://host:port` or `unixs://path`.
 public struct ServerURL: Hashable, Sendable {
@@ -37,19 +39,21 @@ public struct ServerURL: Hashable, Sendable {
         self.scheme = scheme
         let hasAuthority = rest.hasPrefix("//")
         let body = (hasAuthority ? rest.dropFirst(2) : rest).prefix { $0 != "?" && $0 != "#" }
-        let authority = hasAuthority ? body.prefix { $0 != "/" } : body.prefix(0)
+        let authority = hasAuthority ? body.prefix { $0 != "/" } : ""
         if let bad = authority.first(where: { $0 == " " || $0 == "<" || $0 == ">" || $0 == "\"" }) {
             throw ConfigurationError(
                 "parse \(GoText.quoted(text)): invalid character \(GoText.quoted(String(bad))) in host name")
         }
-        // Go parses the text before an @ as user information, so a URL cannot name an abstract socket.
-        let address = authority.split(separator: "@", omittingEmptySubsequences: false).last ?? authority
         if scheme == .unix || scheme == .unixs {
-            host = String(body[address.startIndex...])
+            guard let path = HTTPEndpoint.socketPath(body) else {
+                throw ConfigurationError("parse \(GoText.quoted(text)): invalid URL escape")
+            }
+            host = path
             port = ""
             return
         }
-        (host, port) = try Self.splitPort(address, of: text)
+        (host, port) = try Self.splitPort(
+            authority.split(separator: "@", omittingEmptySubsequences: false).last ?? "", of: text)
         guard body.count == authority.count else { throw ConfigurationError("URL must not contain a path: \(text)") }
     }
 
