@@ -99,18 +99,23 @@ package enum NameResolver {
             name.lowercased() + (name.contains(".") && !name.hasSuffix(".") ? "." : "")
         }
         guard !HostAddress.isNumeric(host), case let name = absolute(host) else { return [] }
-        return hostsEntries().filter { $0.names.contains { absolute($0) == name } }.map(\.address)
+        let (text, folded) = (Bytes(text: withoutFinalDot(name)), { (byte: UInt8) in byte | 0x20 })
+        // Block lists have 200,000 lines, so only candidates become strings.
+        return lines(of: "/etc/hosts") { $0.starts(with: text) { folded($0) == folded($1) } }
+            .filter { HostAddress.bytes($0[0]) != nil && $0.dropFirst().contains { absolute($0) == name } }.map {
+                $0[0]
+            }
     }
 
     /// Whether the name server precedes /etc/hosts (nsswitch.conf(5)).
     private static var prefersNameServer: Bool {
-        let sources = lines(of: "/etc/nsswitch.conf").last { $0.first == "hosts:" } ?? []
+        let sources = lines(of: "/etc/nsswitch.conf").last { $0[0] == "hosts:" } ?? []
         return sources.first { $0 == "dns" || $0 == "files" } == "dns"
     }
 
     /// The search list without final dots (resolv.conf(5)).
     private static var searchDomains: [String] {
-        let line = lines(of: "/etc/resolv.conf").last { $0.first == "search" || $0.first == "domain" } ?? []
+        let line = lines(of: "/etc/resolv.conf").last { $0[0] == "search" || $0[0] == "domain" } ?? []
         return line.dropFirst().map(withoutFinalDot).filter { !$0.isEmpty }
     }
 
@@ -124,7 +129,8 @@ package enum NameResolver {
     /// all PTR records. `getnameinfo` would return only the first name.
     package static func names(of address: String) -> [String] {
         guard let bytes = HostAddress.bytes(address) else { return [] }
-        let listed = hostsEntries().filter { HostAddress.bytes($0.address) == bytes }.flatMap(\.names)
+        let listed = lines(of: "/etc/hosts") { HostAddress.bytes(Bytes($0).text) == bytes }
+            .filter { HostAddress.bytes($0[0]) == bytes }.flatMap { $0.dropFirst() }
         return listed.isEmpty ? pointerRecords(of: bytes) : listed.map(withoutFinalDot)
     }
 
@@ -138,17 +144,15 @@ package enum NameResolver {
         return found.contains { HostAddress.bytes($0) == bytes }
     }
 
-    /// Returns the lines of /etc/hosts.
-    private static func hostsEntries() -> [(address: String, names: [String])] {
-        lines(of: "/etc/hosts").compactMap { words in
-            words.first.flatMap { HostAddress.bytes($0) == nil ? nil : ($0, Array(words.dropFirst())) }
-        }
-    }
-
-    /// Returns the words in each line of a configuration file, without comments. An unreadable file has no lines.
-    private static func lines(of path: String) -> [[String]] {
-        ((try? TextFile.readBytes(path)) ?? []).split(separator: UInt8(ascii: "\n")).map { line in
-            line.prefix { $0 != UInt8(ascii: "#") }.split { " \t\r".utf8.contains($0) }.map { Bytes($0).text }
+    /// Returns the words of the lines in a configuration file, without comments. An unreadable file has no lines.
+    ///
+    /// - Parameter isWanted: Selects a line by one of its words.
+    private static func lines(of path: String, withWord isWanted: (ArraySlice<UInt8>) -> Bool = { _ in true })
+        -> [[String]]
+    {
+        ((try? TextFile.readBytes(path)) ?? []).split(separator: UInt8(ascii: "\n")).compactMap { line in
+            let words = line.prefix { $0 != UInt8(ascii: "#") }.split { $0 <= UInt8(ascii: " ") }
+            return words.contains(where: isWanted) ? words.map { Bytes($0).text } : nil
         }
     }
 
