@@ -34,6 +34,15 @@ import Testing
         #expect(text.contains("aaa") && text.count < 1000)
     }
 
+    /// With the exponent 1, anybody could sign the handshake. The same rule rejects an even one, whose encoding has the usual length.
+    @Test func exponentOfTheLeaf() {
+        let leaf = TestCertificate("leaf").with { $0.key = TestKey("RSA", "rsa_keygen_bits", "1024") }.signed(by: root)
+        let policy = CertificatePolicy(clientAuthorities: nil, serverAuthorities: nil)
+        #expect(policy.rejection([leaf], of: .server(host: nil)) == nil)
+        let even = leaf.replacing([2, 3, 1, 0, 1], with: [2, 3, 1, 0, 2])
+        #expect(policy.rejection([even], of: .server(host: nil)) == .unsupportedKey)
+    }
+
     @Test func discoveryDomain() throws {
         var policy = try CertificatePolicy(trusting: root.selfSigned)
         let chain = [leaf(host("etcd"))]

@@ -22,7 +22,6 @@ package struct CertificatePolicy: Equatable, Sendable {
 
     /// Go's limit for presented certificates, which bounds the time of a signature check (`crypto/tls`, `checkKeySize`).
     static let maxRSABitCount = 8192
-    private static let minRSABitCount = 1024
 
     /// Authorities of clients; nil if clients need no certificate.
     package var clientAuthorities: TrustedAuthorities?
@@ -106,9 +105,7 @@ package struct CertificatePolicy: Equatable, Sendable {
         }
         guard let leaf = certificates.first else { throw .noCertificate }
         guard certificates.allSatisfy({ $0.publicKey.rsaBitCount ?? 0 <= maxRSABitCount }) else { throw .keyTooLarge }
-        if case .unsupported = leaf.publicKey { throw .unsupportedKey }
-        // Go rejects the signature of such a key later in the handshake, but OpenSSL would accept it.
-        if let bitCount = leaf.publicKey.rsaBitCount, bitCount < minRSABitCount { throw .unsupportedKey }
+        guard leaf.publicKey.canVerify else { throw .unsupportedKey }
         return (leaf, certificates.dropFirst())
     }
 

@@ -17,10 +17,11 @@ final class ImportedKey: @unchecked Sendable {
     private let key: PublicKey
     private let pointer: OpaquePointer
 
-    /// Returns nil if Go 1.26 verifies no signature with the key (`crypto/rsa/rsa.go`, `checkPublicKeySize`;
-    /// `crypto/internal/fips140/rsa/rsa.go`, `checkPublicKey`).
+    /// Returns nil if Go verifies no signature with the key.
     init?(_ key: PublicKey) {
-        guard let pointer = unsafe discardingOpenSSLErrors({ unsafe Self.create(key) }) else { return nil }
+        guard key.canVerify, let pointer = unsafe discardingOpenSSLErrors({ unsafe Self.create(key) }) else {
+            return nil
+        }
         self.key = key
         unsafe self.pointer = pointer
     }
@@ -60,9 +61,6 @@ final class ImportedKey: @unchecked Sendable {
     private static func create(_ key: PublicKey) -> OpaquePointer? {
         switch key {
         case .rsa(let modulus, let exponent):
-            guard key.rsaBitCount ?? 0 >= 1024, (modulus.last ?? 0) & 1 == 1, exponent & 1 == 1,
-                (3...Int(Int32.max)).contains(exponent)
-            else { return nil }
             return unsafe martlet_import_rsa_key(Bytes(modulus), Int32(clamping: modulus.count), UInt32(exponent))
         case .ecdsa(let curve, let point): return unsafe martlet_import_ec_key(curve.name, Bytes(point), point.count)
         case .ed25519(let bytes): return unsafe EVP_PKEY_new_raw_public_key(NID_ED25519, nil, Bytes(bytes), bytes.count)

@@ -37,6 +37,18 @@ enum PublicKey {
         }
     }
 
+    /// Whether Go 1.26 verifies signatures with the key (`crypto/rsa/rsa.go`, `checkPublicKeySize`;
+    /// `crypto/internal/fips140/rsa/rsa.go`, `checkPublicKey`). OpenSSL would accept weaker keys.
+    var canVerify: Bool {
+        switch self {
+        case .rsa(let modulus, let exponent):
+            rsaBitCount ?? 0 >= 1024 && (modulus.last ?? 0) & 1 == 1 && exponent & 1 == 1
+                && (3...Int(Int32.max)).contains(exponent)
+        case .ecdsa, .ed25519: true
+        case .unsupported: false
+        }
+    }
+
     /// The size of an RSA key; nil for other keys.
     var rsaBitCount: Int? {
         guard case .rsa(let modulus, _) = self else { return nil }
