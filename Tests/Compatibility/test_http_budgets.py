@@ -125,13 +125,32 @@ def test_streams_do_not_replace_a_new_connection() -> None:
         check("a new connection keeps its slot while 200 streams compete for 48", stream.blocks and stream.status == 200, probe)
 
 
-def test_streams_replace_those_of_their_connection() -> None:
-    """A proxy sends its health checks on the connection of its slow clients."""
+def test_streams_replace_new_streams() -> None:
+    """A proxy sends its health checks on the connection of its slow clients, or on another one."""
     with PlainServer(WITH_FEW_DESCRIPTORS) as server, HTTP2Client(server.ports["metrics"]) as proxy:
         block = headers({":method": "GET", ":path": "/livez"})
         streams = [proxy.new_stream() for _ in range(200)]
         proxy.send(b"".join(frame(HEADERS, END_HEADERS | END_STREAM * (stream is streams[-1]), stream.number, block) for stream in streams))
         check("a request succeeds behind 199 unfinished ones that compete for 48 slots", proxy.finish(streams[-1]).status == 200, streams[-1])
+        with HTTP2Client(server.ports["metrics"]) as other:
+            other.open(block)
+            streams = [other.open(block) for _ in range(9)]
+            other.send(b"".join(frame(DATA, END_STREAM, stream.number) for stream in streams))
+            statuses = [other.finish(stream).status for stream in streams]
+            check("further requests on another connection succeed", statuses == [200] * 9, statuses)
+
+
+def test_burst_of_a_client_that_obeys_the_limit_of_streams() -> None:
+    endpoint = free_endpoint()
+    server = Server(flags=["--listen-client-http-urls", f"http://{endpoint}"])
+    server.command[:0] = WITH_LITTLE_MEMORY
+    with server, HTTP2Client(endpoint) as client:
+        streams = [client.new_stream() for _ in range(min(2000, client.max_stream_count))]
+        block = headers({":method": "POST", ":path": "/v3/kv/put", **client.fields})
+        client.send(b"".join(frame(HEADERS, END_HEADERS, stream.number, block) for stream in streams)
+                    + b"".join(frame(DATA, END_STREAM, stream.number, b'{"key":"aw=="}') for stream in streams))
+        failed = [stream for stream in streams if client.finish(stream).status != 200]
+        check("all requests within the announced limit succeed", len(streams) > 250 and not failed, (len(streams), failed[:1]))
 
 
 def test_unfinished_header_blocks() -> None:

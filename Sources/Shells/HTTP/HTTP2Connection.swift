@@ -10,11 +10,11 @@ final class HTTP2Connection: ChannelDuplexHandler {
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    let id: HTTPConnectionTable.ID
+    private let id: HTTPConnectionTable.ID
     private let table: HTTPConnectionTable
     private let settings: HTTPServerSettings
     private let isFiltered: Bool
-    private let makeHandler: (HTTPConnectionTable.ID?) -> HTTPConnection
+    private let makeHandler: (HTTPConnectionTable.ID) -> HTTPConnection
     private var context: ChannelHandlerContext?
     private var streams: [Int32: HTTP2Stream] = [:]
     /// The input that waits for the connection's next turn; nil if there is none.
@@ -38,7 +38,7 @@ final class HTTP2Connection: ChannelDuplexHandler {
     ///   - makeHandler: Returns the handler of a new stream, given its slot.
     init(
         id: HTTPConnectionTable.ID, table: HTTPConnectionTable, settings: HTTPServerSettings, isFiltered: Bool,
-        makeHandler: @escaping (HTTPConnectionTable.ID?) -> HTTPConnection
+        makeHandler: @escaping (HTTPConnectionTable.ID) -> HTTPConnection
     ) {
         self.id = id
         self.table = table
@@ -147,10 +147,16 @@ final class HTTP2Connection: ChannelDuplexHandler {
     private func deliver(_ event: HTTP2Session.Event, of number: Int32, _ context: ChannelHandlerContext) {
         switch event {
         case .request(let fields):
+            let isFurther = exchange(&hasHadStream, with: true)
+            table.setWaiting(id, false)
+            guard let slot = table.reserve(forFurtherStreamFrom: isFurther ? context.origin?.network ?? 0 : nil) else {
+                session.reset(number, .refusedStream)
+                return table.setWaiting(id, streams.isEmpty)
+            }
             let stream = HTTP2Stream(number, of: self, context)
             streams[number] = stream
+            // The new stream can have replaced the connection's last one.
             table.setWaiting(id, false)
-            let slot = table.reserve(forFurtherStreamOf: exchange(&hasHadStream, with: true) ? id : nil)
             try? stream.activate { try $0.addHandler(makeHandler(slot)) }
             stream.receive(fields)
         case .data(let bytes): streams[number]?.receive(.body(bytes))

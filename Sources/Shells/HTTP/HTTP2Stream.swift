@@ -32,9 +32,6 @@ final class HTTP2Stream: BaseChannel, @unchecked Sendable {
         super.init(on: context.eventLoop, origin: context.origin, maxUnsentByteCount: UnreadResponses.longByteCount)
     }
 
-    /// The slot of the connection; nil after the close.
-    var connectionID: HTTPConnectionTable.ID? { connection?.id }
-
     // MARK: Request
 
     /// Begins the request.

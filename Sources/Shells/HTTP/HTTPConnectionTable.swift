@@ -23,15 +23,22 @@ final class HTTPConnectionTable: Sendable {
     /// Maximum total size of the unread responses to calls, in bytes.
     private static let maxUnreadCallByteCount = 16 << 20
 
-    /// The time for which a connection must have waited before a further stream of another connection replaces it. Streams are so
-    /// cheap that they could replace a new connection before its request is read.
+    /// The time for which a connection must have waited before a further stream from its network replaces it. Streams are so cheap
+    /// that they could replace a new connection before its request is read.
     private static let leastWait = TimeAmount.seconds(1)
+
+    private struct Waiting {
+        let id: ID
+        let network: UInt64
+        /// The end of `leastWait`, which does not apply to a stream.
+        let protectedUntil: NIODeadline
+    }
 
     private struct State {
         /// Nil until the connection is registered with the event loop.
         var channels: [ID: (any Channel)?] = [:]
         /// The connections that wait for a request, or for a client to read its response.
-        var waiting = EvictionOrder<(id: ID, start: NIODeadline, parent: ID?)>()
+        var waiting = EvictionOrder<Waiting>()
         var unread: [ResponseKind: UnreadResponses]
         var nextNumber: UInt64 = 0
         var bufferedByteCount = 0
@@ -65,11 +72,11 @@ final class HTTPConnectionTable: Sendable {
 
     /// Reserves a slot for a new connection. Returns nil if the limit is reached. Called on the server's event loop.
     ///
-    /// - Parameter parent: The connection of a stream other than its first.
-    func reserve(forFurtherStreamOf parent: ID? = nil) -> ID? {
+    /// - Parameter network: The client's network if the slot is for a stream other than the first of its connection.
+    func reserve(forFurtherStreamFrom network: UInt64? = nil) -> ID? {
         let replaced = state.withLock { state -> (any Channel)? in
             guard state.channels.count >= maxCount, let first = state.waiting.first,
-                parent == nil || parent == first.parent || first.start + Self.leastWait <= .now()
+                first.network != network || first.protectedUntil <= .now()
             else { return nil }
             state.waiting.remove(number: first.id.number)
             return state.channels.removeValue(forKey: first.id) ?? nil
@@ -96,8 +103,9 @@ final class HTTPConnectionTable: Sendable {
             state.forgetResponse(of: id)
             if isWaiting, let channel = state.channels[id] {
                 let network = (channel as? BaseChannel)?.origin?.network ?? 0
+                let end = channel is HTTP2Stream ? NIODeadline.distantPast : .now() + Self.leastWait
                 state.waiting.append(
-                    (id, .now(), (channel as? HTTP2Stream)?.connectionID), number: id.number, from: network)
+                    Waiting(id: id, network: network, protectedUntil: end), number: id.number, from: network)
             } else {
                 state.waiting.remove(number: id.number)
             }

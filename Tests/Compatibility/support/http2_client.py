@@ -10,8 +10,8 @@ import urllib.parse
 from typing import Callable, Dict, List, Optional, Tuple
 
 from support.hpack import Decoder
-from support.http2 import (ACK, CONTINUATION, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADER_TABLE_SIZE, HEADERS, INITIAL_WINDOW_SIZE, PING, PREFACE, REQUEST,
-                           RST_STREAM, SETTINGS, WINDOW_UPDATE, frame, headers, message)
+from support.http2 import (ACK, CONTINUATION, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADER_TABLE_SIZE, HEADERS, INITIAL_WINDOW_SIZE, MAX_CONCURRENT_STREAMS,
+                           PING, PREFACE, REQUEST, RST_STREAM, SETTINGS, WINDOW_UPDATE, frame, headers, message)
 from support.messages import SCHEMA, decode, encode
 
 DEFAULT_WINDOW, FRAME_SIZE = 65_535, 16_384
@@ -80,6 +80,7 @@ class HTTP2Client:
         self.fields = {":scheme": "https" if tls else "http", ":authority": endpoint}
         self.window, self.table_size, self.decoder = window, table_size, Decoder()
         self.server_window = self.send_window = DEFAULT_WINDOW
+        self.max_stream_count = 1 << 31  # only recorded
         self.streams: Dict[int, Stream] = {}
         self.numbers = itertools.count(1, 2)
         self.input, self.output, self.block = bytearray(), bytearray(), b""
@@ -199,7 +200,9 @@ class HTTP2Client:
             if kind == SETTINGS and self.table_size is not None:
                 self.decoder.limit_table(self.table_size)
         elif kind == SETTINGS:
-            window = dict(struct.iter_unpack(">HI", payload)).get(INITIAL_WINDOW_SIZE, self.server_window)
+            settings = dict(struct.iter_unpack(">HI", payload))
+            window = settings.get(INITIAL_WINDOW_SIZE, self.server_window)
+            self.max_stream_count = settings.get(MAX_CONCURRENT_STREAMS, self.max_stream_count)
             for stream in self.streams.values():
                 stream.send_window += window - self.server_window
             self.server_window = window

@@ -117,10 +117,13 @@ public struct ServerConfiguration: Sendable {
         settings.maxBufferedByteCount = min(
             settings.maxBufferedByteCount, max(grpc.maxRequestByteCount / 2, leastByteCount))
         settings.maxUnreadByteCount = grpc.maxUnreadByteCount
-        if grpc.http2.maxConcurrentStreams > 0 { settings.maxStreamCount = grpc.http2.maxConcurrentStreams }
         // The buffers of a connection can reach 128 KiB outside these budgets.
         let connectionCount = max(HTTPServerSettings.probes.maxConnectionCount, grpc.maxRequestByteCount / (128 << 10))
         settings.maxConnectionCount = min(settings.maxConnectionCount, connectionCount)
+        if grpc.http2.maxConcurrentStreams > 0 {
+            // A client delays its further requests, instead of exceeding the slots.
+            settings.maxStreamCount = min(grpc.http2.maxConcurrentStreams, UInt32(settings.maxConnectionCount * 3 / 4))
+        }
         return settings
     }
 
