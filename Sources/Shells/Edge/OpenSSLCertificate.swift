@@ -43,7 +43,7 @@ enum OpenSSLCertificate {
     ///
     /// Outside of its verification, OpenSSL requires `digitalSignature` for a key on an elliptic curve (TLS 1.2), and a signature whose
     /// algorithm the other side has listed (TLS 1.3). Go requires neither. OpenSSL reads both from a summary that it computes once, so
-    /// the extensions and the algorithm are replaced during this computation.
+    /// the extensions and a rare algorithm are replaced during this computation.
     static func exempt(_ certificate: OpaquePointer?) {
         var algorithm: UnsafePointer<X509_ALGOR>?
         unsafe X509_get0_signature(nil, &algorithm, certificate)
@@ -52,8 +52,10 @@ enum OpenSSLCertificate {
         let types = unsafe extensions.map { unsafe OBJ_dup(X509_EXTENSION_get_object($0)) }
         let signatureType = unsafe signature.pointee.algorithm
 
-        // Every client of TLS 1.3 accepts this algorithm (RFC 8446, section 9.1).
-        unsafe signature.pointee.algorithm = OBJ_nid2obj(NID_sha256WithRSAEncryption)
+        // Clients list the signatures of their own authorities, but never those with rare digests. Almost all list this one.
+        if unsafe !hasUsualDigest(certificate) {
+            unsafe signature.pointee.algorithm = OBJ_nid2obj(NID_sha256WithRSAEncryption)
+        }
         for index in unsafe extensions.indices {
             unsafe X509_EXTENSION_set_object(extensions[index], OBJ_nid2obj(NID_netscape_comment))
         }
@@ -64,5 +66,12 @@ enum OpenSSLCertificate {
             unsafe X509_EXTENSION_set_object(extensions[index], types[index])
             unsafe ASN1_OBJECT_free(types[index])
         }
+    }
+
+    /// Ed25519 and RSA-PSS have no digest in their identifiers.
+    private static func hasUsualDigest(_ certificate: OpaquePointer?) -> Bool {
+        var digest = NID_undef
+        return unsafe OBJ_find_sigid_algs(X509_get_signature_nid(certificate), &digest, nil) == 1
+            && [NID_sha256, NID_sha384, NID_sha512, NID_undef].contains(digest)
     }
 }
