@@ -45,7 +45,7 @@ func fuzzCertificates(_ data: Bytes) {
             [16, 8, 0].map { UInt8(truncatingIfNeeded: (bytes.count + extra) >> $0) }
         }
         for body in [bytes, lengths + bytes] {
-            for isTLS13 in [false, true] { _ = CertificateMessage.rejection(of: body, isTLS13: isTLS13) }
+            for isTLS13 in [false, true] { _ = CertificateMessage.chain(in: body, isTLS13: isTLS13) }
         }
         verify([bytes] + identity.chain, valid.policy)
         verifyAsTrusted([bytes], valid.policy)

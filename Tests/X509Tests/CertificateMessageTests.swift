@@ -15,7 +15,12 @@ import Testing
 
     @Test(arguments: [false, true]) func limits(isTLS13: Bool) {
         func rejection(_ chain: [Bytes]) -> CertificateRejection? {
-            CertificateMessage.rejection(of: body(chain, isTLS13: isTLS13), isTLS13: isTLS13)
+            switch CertificateMessage.chain(in: body(chain, isTLS13: isTLS13), isTLS13: isTLS13) {
+            case .failure(let rejection): return rejection
+            case .success(let found):
+                #expect(found == chain)
+                return nil
+            }
         }
         let longest = Array(repeating: certificate, count: CertificateMessage.maxCount)
         #expect(rejection([]) == nil && rejection(longest) == nil)
@@ -29,7 +34,7 @@ import Testing
     @Test(arguments: [false, true]) func truncatedMessagesAreRejected(isTLS13: Bool) {
         let body = body([certificate, certificate], isTLS13: isTLS13)
         for count in body.indices {
-            #expect(CertificateMessage.rejection(of: Bytes(body[..<count]), isTLS13: isTLS13) != nil)
+            #expect((try? CertificateMessage.chain(in: Bytes(body[..<count]), isTLS13: isTLS13).get()) == nil)
         }
     }
 }

@@ -1,9 +1,9 @@
 #pragma once
 #include <openssl/ssl.h>
 
-// OpenSSL 3.2 and later would decompress certificates, which Go does not support.
+// OpenSSL 3.2 and later would decompress certificates, which Go does not support. A program that is built with 3.0 can run with them.
 #ifndef SSL_OP_NO_RX_CERTIFICATE_COMPRESSION
-#define SSL_OP_NO_RX_CERTIFICATE_COMPRESSION 0
+#define SSL_OP_NO_RX_CERTIFICATE_COMPRESSION SSL_OP_BIT(33)
 #endif
 
 // Swift cannot import these macros.

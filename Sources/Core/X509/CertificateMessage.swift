@@ -1,22 +1,24 @@
 internal import COpenSSL
 package import Primitives
 
-/// The limits for the TLS message `Certificate` (RFC 5246, 7.4.2; RFC 8446, 4.4.2), which OpenSSL parses before it calls the policy.
+/// The TLS message `Certificate` (RFC 5246, 7.4.2; RFC 8446, 4.4.2), and its limits. OpenSSL parses it before it calls the policy.
 ///
 /// OpenSSL 3.0 needs 0.1 ms even for a certificate of 70 bytes. From version 3.2, it keeps 330 bytes for each key algorithm forever.
 package enum CertificateMessage {
     /// Maximum number of certificates. No more ordinary ones fit into OpenSSL's limit of 100 KiB.
     static let maxCount = 256
 
-    /// Returns the rejection of a message's body; nil if OpenSSL may parse it.
-    package static func rejection(of body: Bytes, isTLS13: Bool) -> CertificateRejection? {
-        guard let chain = certificates(in: body, isTLS13: isTLS13) else { return malformed("list of certificates") }
-        guard chain.count <= maxCount else { return .tooManyCertificates }
-        for certificate in chain {
-            guard let algorithm = keyAlgorithm(of: certificate) else { return malformed("certificate") }
-            guard isKnownToOpenSSL(algorithm) else { return .unsupportedKey }
+    /// Returns the certificates in a message's body, or the reason why OpenSSL must not parse it.
+    package static func chain(in body: Bytes, isTLS13: Bool) -> Result<[Bytes], CertificateRejection> {
+        guard let chain = certificates(in: body, isTLS13: isTLS13) else {
+            return .failure(malformed("list of certificates"))
         }
-        return nil
+        guard chain.count <= maxCount else { return .failure(.tooManyCertificates) }
+        for certificate in chain {
+            guard let algorithm = keyAlgorithm(of: certificate) else { return .failure(malformed("certificate")) }
+            guard isKnownToOpenSSL(algorithm) else { return .failure(.unsupportedKey) }
+        }
+        return .success(chain.map(Bytes.init))
     }
 
     private static func malformed(_ part: String) -> CertificateRejection {

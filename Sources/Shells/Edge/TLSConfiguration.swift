@@ -7,7 +7,7 @@ internal import X509
 /// OpenSSL's settings for one version of the certificates.
 ///
 /// Every setting is explicit, because OpenSSL's defaults depend on its version. The defaults are those of Go 1.26
-/// (`crypto/tls/defaults.go`).
+/// (`crypto/tls/defaults.go`), without ML-KEM, which OpenSSL 3.0 lacks.
 ///
 /// `@unchecked Sendable`: OpenSSL synchronizes the use of a context that is not changed.
 @safe

@@ -30,10 +30,10 @@ final class TLSSession {
     private let context: TLSContext
     private let configuration: TLSConfiguration
     private let party: CertificatePolicy.Party
-    /// The other side's certificates and the decision about them; nil until they have arrived.
-    private var verification: (credentials: Credentials, result: Result<CertificateIdentity, CertificateRejection>)?
-    /// The reason if OpenSSL must not parse the other side's certificates.
-    private var earlyRejection: CertificateRejection?
+    /// The other side's certificates as it has sent them.
+    private var chain: [Bytes] = []
+    /// The decision about the certificates; nil until they have arrived.
+    private var verdict: Result<CertificateIdentity, CertificateRejection>?
     /// The work of the current call of `read` or `continueHandshake`.
     private var turn = (readCount: 0, messageCount: 0)
     /// Whether OpenSSL has waited for the socket since it last returned data.
@@ -98,51 +98,47 @@ final class TLSSession {
             switch end(after: outcome) {
             case nil: return .inProgress
             case .failed(let error)?:
-                if let earlyRejection { return .failed(.tls("\(earlyRejection)")) }
-                if case .failure(let rejection)? = verification?.result { return .failed(.tls("\(rejection)")) }
+                if case .failure(let rejection)? = verdict { return .failed(.tls("\(rejection)")) }
                 return .failed(error)
             default: return .failed(.closed)
             }
         }
         isStarved = false
         guard configuration.verifiesOtherSide else { return .complete(nil) }
-        guard let (credentials, result) = verification.take(), case .success(let identity) = result else {
+        guard case .success(let identity)? = verdict.take() else {
             return .failed(.tls("tls: the certificate was not verified"))
         }
+        let credentials = Credentials(chain: exchange(&chain, with: []), party: party)
         context.remember(socket.descriptor, credentials, version: configuration.version.number)
         return .complete(identity)
     }
 
-    /// Counts a message of the handshake protocol, and applies the limits of `CertificateMessage`.
+    /// Counts a message of the handshake protocol, and keeps the certificates. OpenSSL's copies can have another encoding.
     ///
     /// Only this callback precedes OpenSSL's parser, and it cannot end the handshake. It therefore erases a rejected message in OpenSSL's
     /// buffer, which causes the alert `decode error`.
     private func received(_ message: UnsafeMutableRawBufferPointer) {
         turn.messageCount += 1
+        // OpenSSL reports a message only if it is valid in the current state, so there is at most one with certificates.
         guard unsafe message.first == UInt8(SSL3_MT_CERTIFICATE) else { return }
         let body = unsafe UnsafeMutableRawBufferPointer(rebasing: message.dropFirst(Int(SSL3_HM_HEADER_LENGTH)))
-        earlyRejection = unsafe CertificateMessage.rejection(
-            of: Bytes(body), isTLS13: SSL_version(ssl) == TLS1_3_VERSION)
-        if earlyRejection != nil { unsafe body.initializeMemory(as: UInt8.self, repeating: 0) }
+        switch unsafe CertificateMessage.chain(in: Bytes(body), isTLS13: SSL_version(ssl) == TLS1_3_VERSION) {
+        case .success(let certificates): chain = certificates
+        case .failure(let rejection):
+            verdict = .failure(rejection)
+            unsafe body.initializeMemory(as: UInt8.self, repeating: 0)
+        }
     }
 
     /// Decides about the other side's certificates, in place of OpenSSL's verification.
     static func verify(_ store: OpaquePointer?) -> Int32 {
         let ssl = unsafe OpaquePointer(X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx()))
         let session = unsafe owner(of: SSL_get_rbio(ssl))
-        let presented = unsafe X509_STORE_CTX_get0_untrusted(store)
-        let chain = (0..<max(0, unsafe OPENSSL_sk_num(presented))).map { index in
-            let certificate = unsafe OpaquePointer(OPENSSL_sk_value(presented, index))
-            return unsafe Bytes(unsafeUninitializedCapacity: Int(max(0, i2d_X509(certificate, nil)))) { buffer, count in
-                var start = buffer.baseAddress
-                count = Int(max(0, unsafe i2d_X509(certificate, &start)))
-            }
-        }
-        let credentials = Credentials(chain: chain, party: session.party)
+        let credentials = Credentials(chain: session.chain, party: session.party)
         var result = session.configuration.identities.verify(credentials, unixSeconds: TLSContext.unixSeconds())
         let leaf = unsafe X509_STORE_CTX_get0_cert(store)
         if case .success = result, unsafe !OpenSSLCertificate.decodeKey(of: leaf) { result = .failure(.unsupportedKey) }
-        session.verification = (credentials, result)
+        session.verdict = result
         guard case .success = result else {
             // This error selects the alert `bad certificate`.
             unsafe X509_STORE_CTX_set_error(store, X509_V_ERR_CERT_REJECTED)
