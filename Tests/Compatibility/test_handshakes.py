@@ -135,22 +135,29 @@ def test_expensive_curves_with_tls13(tmp_path: Path) -> None:
         check("the alert bad certificate needs at most 0.3 s of CPU time", "BAD_CERTIFICATE" in problem and seconds <= 0.3, f"{seconds:.2f} s {problem}")
 
 
-def test_strangers_do_not_delay_a_known_peer(tmp_path: Path) -> None:
-    """Each of 60 addresses sends three chains that need 100 signature checks."""
-    certificates = Certificates(str(tmp_path))
-    peer = certificates.context(pair=(certificates.certificate, certificates.key))
+def junk_handshake(certificates: Certificates, folder: Path) -> bytes:
+    """Returns a handshake whose chain needs 100 signature checks."""
     for name in ("junk", "impostor"):
         openssl("req", "-config", "/dev/null", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-384", "-nodes", "-subj", "/CN=junk", "-outform", "DER",
-                "-addext", "basicConstraints=CA:true", "-addext", f"subjectAltName=DNS:{name}", "-keyout", "key", "-out", name, cwd=str(tmp_path))
-    chain = vector((tmp_path / "junk").read_bytes(), 3) + 100 * vector((tmp_path / "impostor").read_bytes(), 3)
-    attack = tls12_hello(certificates) + handshake_records(11, vector(chain, 3))
+                "-addext", "basicConstraints=CA:true", "-addext", f"subjectAltName=DNS:{name}", "-keyout", "key", "-out", name, cwd=str(folder))
+    chain = vector((folder / "junk").read_bytes(), 3) + 100 * vector((folder / "impostor").read_bytes(), 3)
+    return tls12_hello(certificates) + handshake_records(11, vector(chain, 3))
+
+
+@pytest.mark.parametrize("empty_count", [0, 3500])
+def test_strangers_do_not_delay_a_known_peer(empty_count: int, tmp_path: Path) -> None:
+    """Each of 60 addresses sends three expensive handshakes. Empty connections then wait in the listener's backlog."""
+    certificates = Certificates(str(tmp_path))
+    peer, attack = certificates.context(pair=(certificates.certificate, certificates.key)), junk_handshake(certificates, tmp_path)
     with SecureServer(certificates, ["--peer-trusted-ca-file", certificates.authority.certificate]) as server, contextlib.ExitStack() as stack:
         assert not failure(server.peer, "/version", peer)
-        poll = select.poll()
+        poll, address = select.poll(), ("127.0.0.1", int(server.peer.split(":")[1]))
         for number in range(180):
-            connection = stack.enter_context(socket.create_connection(("127.0.0.1", int(server.peer.split(":")[1])), PATIENCE, (f"127.0.1.{number % 60}", 0)))
+            connection = stack.enter_context(socket.create_connection(address, PATIENCE, (f"127.0.1.{number % 60}", 0)))
             connection.sendall(attack)
             poll.register(connection, select.POLLRDHUP)
+        for _ in range(empty_count):
+            socket.create_connection(address, PATIENCE, ("127.0.0.2", 0)).close()
         before = len(poll.poll(0))
         problem = failure(server.peer, "/version", peer)
         count = len(poll.poll(0)) - before

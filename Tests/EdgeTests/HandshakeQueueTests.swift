@@ -6,12 +6,35 @@ import Testing
     /// Performs all steps. Each element is its own duration.
     private func drain(_ queue: inout HandshakeQueue<UInt64>) -> [UInt64] {
         var order: [UInt64] = []
-        while let step = queue.next() {
-            queue.charge(nanoseconds: step)
+        while let now = queue.nextTime, let step = queue.next(now: .max) {
+            queue.charge(from: now, to: now + step)
             order.append(step)
         }
-        #expect(queue.isEmpty)
         return order
+    }
+
+    @Test func onlyOtherNetworksPauseAfterASlowStep() {
+        var queue = HandshakeQueue<UInt64>()
+        let ordinary = HandshakeQueue<UInt64>.ordinaryNanoseconds
+        queue.markKnown(0)
+        for element in 1...UInt64(3) { queue.append(element, from: 1, isFirstStep: true) }
+        #expect(queue.next(now: 0) == 1)
+        queue.charge(from: 0, to: ordinary)
+        #expect(queue.next(now: ordinary) == 2)
+        queue.charge(from: ordinary, to: 4 * ordinary)
+        #expect(queue.nextTime == 6 * ordinary && queue.next(now: 4 * ordinary) == nil)
+        queue.append(9, from: 0, isFirstStep: true)
+        #expect(queue.nextTime == 0 && queue.next(now: 4 * ordinary) == 9)
+        queue.charge(from: 4 * ordinary, to: 5 * ordinary)
+        #expect(queue.next(now: 6 * ordinary) == 3 && queue.nextTime == nil)
+    }
+
+    @Test func removalKeepsTheOrder() {
+        var queue = HandshakeQueue<UInt64>()
+        queue.markKnown(0)
+        for element in 0..<UInt64(12) { queue.append(element, from: element % 4, isFirstStep: element < 8) }
+        queue.removeAll { $0 % 2 == 0 || $0 == 1 }
+        #expect(drain(&queue) == [9, 11, 5, 3, 7])
     }
 
     @Test func knownNetworksShareHalfOfTheTime() {

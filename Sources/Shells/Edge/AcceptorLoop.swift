@@ -57,6 +57,11 @@ final class AcceptorLoop {
     private var arrivals = EvictionOrder<Arrival>()
     private var handshakes: HandshakeBudget<Arrival>
     private var steps = HandshakeQueue<Arrival>()
+    /// Number of connections that have ended in `steps` since it was last cleaned.
+    private var endedStepCount = 0
+    /// Whether a task or a timer waits for the next step.
+    private var isTurnQueued = false
+    private var isPausing = false
     private var nextNumber: UInt64 = 0
     private var nextServer = 0
     private var isStopped = false
@@ -162,15 +167,31 @@ final class AcceptorLoop {
 
     private func enqueue(_ arrival: Arrival) {
         guard !exchange(&arrival.isQueued, with: true) else { return }
-        if steps.isEmpty { poller.enqueue { [self] in takeTurn() } }
         steps.append(arrival, from: arrival.network, isFirstStep: arrival.connection.tls == nil)
+        scheduleTurn()
+    }
+
+    private func scheduleTurn() {
+        guard let time = steps.nextTime, !isTurnQueued else { return }
+        if time <= Poller.time() {
+            isTurnQueued = true
+            poller.enqueue { [self] in
+                takeTurn()
+                isTurnQueued = false
+                scheduleTurn()
+            }
+        } else if !exchange(&isPausing, with: true) {
+            poller.schedule(at: time) { [self] isDue in
+                isPausing = false
+                if isDue { scheduleTurn() }
+            }
+        }
     }
 
     private func takeTurn() {
-        guard let arrival = steps.next() else { return }
-        if !steps.isEmpty { poller.enqueue { [self] in takeTurn() } }
         let start = Poller.time()
-        defer { steps.charge(nanoseconds: Poller.time() - start) }
+        guard let arrival = steps.next(now: start) else { return }
+        defer { steps.charge(from: start, to: Poller.time()) }
         arrival.isQueued = false
         guard arrival.state == .handshaking, let context = arrival.services.tls else { return }
         let connection = arrival.connection
@@ -267,5 +288,10 @@ final class AcceptorLoop {
         arrivals.remove(number: arrival.number)
         handshakes.remove(number: arrival.number)
         if let timer = arrival.timer { poller.cancel(timer) }
+        // A network can end connections faster than it has turns. A cleaning visits all steps, so it waits for as many ended ones.
+        if arrival.isQueued { endedStepCount += 1 }
+        guard endedStepCount > arrivals.count else { return }
+        endedStepCount = 0
+        steps.removeAll { $0.state == .ended }
     }
 }

@@ -1,7 +1,7 @@
 /// The order in which an acceptor performs the steps of handshakes. One step with hostile certificates can take 0.3 s.
 ///
 /// Networks take turns. Those from which a verified certificate has come share half of the time, so that strangers delay a known peer
-/// by one step, however many addresses they have.
+/// by one step, however many addresses they have. Times are in nanoseconds on a monotonic clock.
 struct HandshakeQueue<Element> {
     /// The steps of a group of networks.
     private struct Steps {
@@ -24,19 +24,30 @@ struct HandshakeQueue<Element> {
             furtherCount = 0
             return first.next()
         }
+
+        mutating func removeAll(where isRemoved: (Element) -> Bool) {
+            first.removeAll(where: isRemoved)
+            further.removeAll(where: isRemoved)
+        }
     }
 
     /// Maximum number of known networks. A further one replaces an arbitrary one.
     static var maxKnownCount: Int { 16_384 }
 
+    /// Duration that no ordinary step exceeds. After a longer step, the other networks pause for the excess, so that the acceptor can
+    /// accept and read the connections that have arrived meanwhile.
+    static var ordinaryNanoseconds: UInt64 { 10_000_000 }
+
     private var knownNetworks: Set<UInt64> = []
     private var known = Steps()
     private var others = Steps()
-    /// Time in nanoseconds that the known networks may use before the next step of the others.
+    /// Time that the known networks may use before the next step of the others.
     private var credit: UInt64 = 0
+    private var pauseEnd: UInt64 = 0
     private var wasKnown = false
 
-    var isEmpty: Bool { known.isEmpty && others.isEmpty }
+    /// The earliest time of the next step; nil if there is none.
+    var nextTime: UInt64? { !known.isEmpty ? 0 : others.isEmpty ? nil : pauseEnd }
 
     /// Notes that a client in a network has proven its certificate.
     mutating func markKnown(_ network: UInt64) {
@@ -53,14 +64,22 @@ struct HandshakeQueue<Element> {
         }
     }
 
-    /// Removes the next step; nil if there is none. `charge` must follow the step.
-    mutating func next() -> Element? {
-        wasKnown = others.isEmpty || credit > 0 && !known.isEmpty
+    mutating func removeAll(where isRemoved: (Element) -> Bool) {
+        known.removeAll(where: isRemoved)
+        others.removeAll(where: isRemoved)
+    }
+
+    /// Removes the next step; nil if none is due. `charge` must follow the step.
+    mutating func next(now: UInt64) -> Element? {
+        wasKnown = others.isEmpty || now < pauseEnd || credit > 0 && !known.isEmpty
         return wasKnown ? known.next() : others.next()
     }
 
-    /// Records the duration of the latest step.
-    mutating func charge(nanoseconds: UInt64) {
-        credit = wasKnown ? credit - min(credit, nanoseconds) : max(1, nanoseconds)
+    /// Records the start and the end of the latest step.
+    mutating func charge(from start: UInt64, to end: UInt64) {
+        let duration = end - start
+        guard !wasKnown else { return credit -= min(credit, duration) }
+        credit = max(1, duration)
+        pauseEnd = end + duration - min(duration, Self.ordinaryNanoseconds)
     }
 }

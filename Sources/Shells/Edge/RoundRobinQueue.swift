@@ -16,6 +16,11 @@ package struct RoundRobinQueue<Element> {
         queues[network, default: Deque()].append(element)
     }
 
+    package mutating func removeAll(where isRemoved: (Element) -> Bool) {
+        queues = queues.mapValues { $0.filter { !isRemoved($0) } }.filter { !$0.value.isEmpty }
+        networks.removeAll { queues[$0] == nil }
+    }
+
     /// Removes the next element; nil if there is none.
     package mutating func next() -> Element? {
         guard let network = networks.popFirst() else { return nil }
