@@ -19,6 +19,8 @@ from support.http_client import HTTPClient
 from support.ports import Certificates, SecureServer, free_endpoint, set_flag
 from support.servers import Server, log_records, wait_until
 
+REFUSED_STREAM = 7  # error code of HTTP/2
+
 
 @contextlib.contextmanager
 def http_port() -> Iterator[Tuple[Server, str]]:
@@ -151,6 +153,24 @@ def test_burst_of_a_client_that_obeys_the_limit_of_streams() -> None:
                     + b"".join(frame(DATA, END_STREAM, stream.number, b'{"key":"aw=="}') for stream in streams))
         failed = [stream for stream in streams if client.finish(stream).status != 200]
         check("all requests within the announced limit succeed", len(streams) > 250 and not failed, (len(streams), failed[:1]))
+
+
+def test_burst_above_the_slots(tmp_path: Path) -> None:
+    """The client grants no window, so a response keeps its slot."""
+    certificates = Certificates(str(tmp_path))
+    server = SecureServer(certificates)
+    server.command[:0] = WITH_LITTLE_MEMORY
+    with server, HTTP2Client(server.endpoint, certificates.context("h2"), window=0) as client:
+        block = headers({":method": "POST", ":path": "/v3/kv/put", **client.fields})
+        incomplete = [client.open(block) for _ in range(10)]
+        start = time.monotonic()
+        put = client.start_request("POST", "/v3/kv/put", b'{"key":"aw=="}')
+        assert client.wait(lambda: put.blocks), client
+        burst = [client.new_stream() for _ in range(1100)]
+        client.send(b"".join(frame(HEADERS, END_HEADERS, stream.number, block) for stream in burst))
+        assert client.wait(lambda: incomplete[-1].is_closed and (put.is_closed or burst[-1].is_closed)), client
+        check("evicted requests may be repeated", {stream.reset for stream in incomplete} == {REFUSED_STREAM}, incomplete)
+        check("the response to a put outlasts a second", not put.is_closed or time.monotonic() - start >= 1, put)
 
 
 def test_unfinished_header_blocks() -> None:

@@ -23,6 +23,7 @@ final class HTTP2Stream: BaseChannel, @unchecked Sendable {
     /// Nil after the close.
     private var connection: HTTP2Connection?
     private var response = Response.pending
+    private var hasRequestEnded = false
     private var body = Deque<ByteBuffer>()
     private var bodyByteCount = 0
 
@@ -46,6 +47,7 @@ final class HTTP2Stream: BaseChannel, @unchecked Sendable {
     }
 
     func receive(_ part: HTTPServerRequestPart) {
+        if case .end = part { hasRequestEnded = true }
         if isActive { pipeline.fireChannelRead(part) }
     }
 
@@ -129,7 +131,8 @@ final class HTTP2Stream: BaseChannel, @unchecked Sendable {
         guard mode == .all, let connection else { return }
         let code: HTTP2.ErrorCode =
             switch response {
-            case .pending: .cancel
+            // No incomplete request changes data, so the client may repeat it.
+            case .pending: hasRequestEnded ? .cancel : .refusedStream
             case .sending: .internalError
             case .sent: .noError
             }

@@ -453,7 +453,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         releaseHead()
         waitStart = .now()
         output = OutputProgress(settings)
-        if let id { table.setWaiting(id, true) }
+        if let id { table.setWaiting(id, true, hasResult: responseKind == .exchange) }
         guard closes || context.channel.isWritable else {
             state = .blocked
             return context.flush()

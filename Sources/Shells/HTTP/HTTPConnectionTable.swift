@@ -30,7 +30,7 @@ final class HTTPConnectionTable: Sendable {
     private struct Waiting {
         let id: ID
         let network: UInt64
-        /// The end of `leastWait`, which does not apply to a stream.
+        /// The end of `leastWait`, which applies to a stream only if it has a result.
         let protectedUntil: NIODeadline
     }
 
@@ -98,12 +98,14 @@ final class HTTPConnectionTable: Sendable {
     }
 
     /// Notes whether a connection waits for its client from now on.
-    func setWaiting(_ id: ID, _ isWaiting: Bool) {
+    ///
+    /// - Parameter hasResult: Whether it holds the response to a request that may have changed data.
+    func setWaiting(_ id: ID, _ isWaiting: Bool, hasResult: Bool = false) {
         state.withLock { state in
             state.forgetResponse(of: id)
             if isWaiting, let channel = state.channels[id] {
                 let network = (channel as? BaseChannel)?.origin?.network ?? 0
-                let end = channel is HTTP2Stream ? NIODeadline.distantPast : .now() + Self.leastWait
+                let end = channel is HTTP2Stream && !hasResult ? NIODeadline.distantPast : .now() + Self.leastWait
                 state.waiting.append(
                     Waiting(id: id, network: network, protectedUntil: end), number: id.number, from: network)
             } else {
