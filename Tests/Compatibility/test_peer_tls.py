@@ -121,6 +121,7 @@ OWN_CERTIFICATES = {
     "an Ed25519 key without digitalSignature": ("-newkey ed25519 -addext keyUsage=critical,keyAgreement", "TLS1.2"),
     "a malformed extension that Go ignores": ("-newkey ec -pkeyopt ec_paramgen_curve:P-256 -addext nsCertType=DER:0500", "TLS1.2"),
     "a signature with SHA-224": ("-newkey rsa:2048 -sha224", "TLS1.3"),
+    "a signature with RSA-PSS and SHA-224": ("-newkey rsa:2048 -sha224 -sigopt rsa_padding_mode:pss", "TLS1.3"),
     "a signature with SHA-3": ("-newkey ec -pkeyopt ec_paramgen_curve:P-256 -sha3-256", "TLS1.3")}
 
 

@@ -45,6 +45,8 @@ enum OpenSSLCertificate {
     /// algorithm the other side has listed (TLS 1.3). Go requires neither. OpenSSL reads both from a summary that it computes once, so
     /// the extensions and a rare algorithm are replaced during this computation.
     static func exempt(_ certificate: OpaquePointer?) {
+        ERR_set_mark()
+        defer { ERR_pop_to_mark() }
         var algorithm: UnsafePointer<X509_ALGOR>?
         unsafe X509_get0_signature(nil, &algorithm, certificate)
         guard let signature = unsafe UnsafeMutablePointer(mutating: algorithm) else { return }
@@ -52,8 +54,8 @@ enum OpenSSLCertificate {
         let types = unsafe extensions.map { unsafe OBJ_dup(X509_EXTENSION_get_object($0)) }
         let signatureType = unsafe signature.pointee.algorithm
 
-        // Clients list the signatures of their own authorities, but never those with rare digests. Almost all list this one.
-        if unsafe !hasUsualDigest(certificate) {
+        // Clients list the signatures of their own authorities, but never rare ones. Almost all list this one.
+        if unsafe !hasUsualSignature(certificate) {
             unsafe signature.pointee.algorithm = OBJ_nid2obj(NID_sha256WithRSAEncryption)
         }
         for index in unsafe extensions.indices {
@@ -68,10 +70,14 @@ enum OpenSSLCertificate {
         }
     }
 
-    /// Ed25519 and RSA-PSS have no digest in their identifiers.
-    private static func hasUsualDigest(_ certificate: OpaquePointer?) -> Bool {
-        var digest = NID_undef
-        return unsafe OBJ_find_sigid_algs(X509_get_signature_nid(certificate), &digest, nil) == 1
-            && [NID_sha256, NID_sha384, NID_sha512, NID_undef].contains(digest)
+    /// Whether Go lists the algorithm of a certificate's signature. A copy is examined, because this computes the summary.
+    private static func hasUsualSignature(_ certificate: OpaquePointer?) -> Bool {
+        guard let copy = unsafe X509_dup(certificate) else { return false }
+        defer { unsafe X509_free(copy) }
+        var (digest, key) = (NID_undef, NID_undef)
+        unsafe X509_get_signature_info(copy, &digest, &key, nil, nil)
+        return key == NID_ED25519
+            || [NID_rsaEncryption, NID_rsassaPss, NID_X9_62_id_ecPublicKey].contains(key)
+                && [NID_sha256, NID_sha384, NID_sha512].contains(digest)
     }
 }
