@@ -223,13 +223,16 @@ def test_lookups(case: str) -> None:
         check(f"a member finds its peer with {case}", select.select([peer], [], [], 2 * PATIENCE)[0], host)
 
 
-def test_listener_prefers_ipv4() -> None:
-    """Without `multi on`, the C library returns only the first line."""
+@pytest.mark.usefixtures("addresses")
+@pytest.mark.parametrize("first", ["::1", OWN_ADDRESS, "203.0.113.1", "0.0.0.0"])
+def test_listener_for_localhost(first: str) -> None:
+    """Another line precedes the usual one in /etc/hosts. Without `multi on`, the C library returns only that line."""
     server = Server()
     set_flag(server, "--listen-client-urls", "http://" + server.endpoint.replace("127.0.0.1", "localhost"))
-    with system_file("/etc/hosts", "::1 localhost\n127.0.0.1 localhost\n"), system_file("/etc/host.conf", ""), contextlib.closing(server):
+    with system_file("/etc/hosts", f"{first} localhost\n127.0.0.1 localhost\n"), system_file("/etc/host.conf", ""), contextlib.closing(server):
         server.launch()
         check("a listener for localhost has the address 127.0.0.1", wait_until(lambda: not failure(server.endpoint, "/version"), 2 * PATIENCE), server.log_tail())
+        check("it has no other address", failure(server.endpoint.replace("127.0.0.1", OWN_ADDRESS), "/version"), "the request succeeded")
 
 
 def test_names_of_a_source_address(tmp_path: Path) -> None:

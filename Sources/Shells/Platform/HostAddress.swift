@@ -20,33 +20,53 @@ package enum HostAddress {
 
     /// Returns true if a host is an address other than a loopback address and the unspecified one.
     package static func isRoutable(_ host: String) -> Bool {
-        guard let address = bytes(host) else { return false }
-        if address.count == 4 { return address[0] != 127 && address.contains { $0 != 0 } }
-        return address.dropLast().contains { $0 != 0 } || address[15] > 1
+        bytes(host)?.contains { $0 != 0 } == true && !isLoopback(host)
     }
 
     /// The address of this machine: the source address for connections to the internet; nil if there is no route.
     ///
+    /// The destination is an address for documentation (RFC 5737). It is routed like any other internet address.
+    package static var `default`: String? { source(for: "198.51.100.1") }
+
+    /// Returns addresses in the order of Go's resolver, as far as it selects one of a family: loopback addresses first, and those
+    /// without a route last (RFC 6724, section 6, rules 1 and 8).
+    static func sortedByPreference(_ addresses: [String]) -> [String] {
+        let ranks = addresses.map { source(for: $0) == nil ? 2 : isLoopback($0) ? 0 : 1 }
+        return (0...2).flatMap { rank in zip(addresses, ranks).filter { $0.1 == rank }.map(\.0) }
+    }
+
+    private static func isLoopback(_ host: String) -> Bool {
+        guard let address = bytes(host) else { return false }
+        return address.count == 4 ? address[0] == 127 : address == Bytes(repeating: 0, count: 15) + [1]
+    }
+
+    /// Returns the source address of connections to a numeric address; nil if there is no route.
+    ///
     /// No packet is sent: connecting a datagram socket only selects a route.
-    package static var `default`: String? {
-        let descriptor = socket(AF_INET, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-        guard descriptor >= 0 else { return nil }
-        defer { close(descriptor) }
-        var address = sockaddr_in()
-        address.sin_family = sa_family_t(AF_INET)
-        address.sin_port = UInt16(53).bigEndian
-        // 198.51.100.1, an address for documentation (RFC 5737). It is routed like any other internet address.
-        address.sin_addr.s_addr = UInt32(0xC633_6401).bigEndian
-        var length = socklen_t(MemoryLayout<sockaddr_in>.size)
-        let found = unsafe withUnsafeMutablePointer(to: &address) { pointer in
-            unsafe pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                unsafe connect(descriptor, $0, length) == 0 && getsockname(descriptor, $0, &length) == 0
-            }
-        }
-        var text = [CChar](repeating: 0, count: Int(INET_ADDRSTRLEN))
-        guard found, unsafe inet_ntop(AF_INET, &address.sin_addr, &text, socklen_t(text.count)) != nil else {
+    private static func source(for destination: String) -> String? {
+        var hints = unsafe addrinfo()
+        unsafe hints.ai_flags = AI_NUMERICHOST
+        var list: UnsafeMutablePointer<addrinfo>?
+        guard unsafe getaddrinfo(destination, "53", &hints, &list) == 0, var entry = unsafe list?.pointee else {
             return nil
         }
+        defer { unsafe freeaddrinfo(list) }
+        let descriptor = unsafe socket(entry.ai_family, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        guard descriptor >= 0 else { return nil }
+        defer { close(descriptor) }
+        guard unsafe connect(descriptor, entry.ai_addr, entry.ai_addrlen) == 0,
+            unsafe getsockname(descriptor, entry.ai_addr, &entry.ai_addrlen) == 0
+        else { return nil }
+        return unsafe text(of: entry)
+    }
+
+    /// Returns the numeric address in a result of `getaddrinfo`.
+    static func text(of entry: addrinfo) -> String? {
+        var text = [CChar](repeating: 0, count: Int(NI_MAXHOST))
+        guard
+            unsafe getnameinfo(entry.ai_addr, entry.ai_addrlen, &text, socklen_t(text.count), nil, 0, NI_NUMERICHOST)
+                == 0
+        else { return nil }
         return String(decoding: text.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
     }
 }

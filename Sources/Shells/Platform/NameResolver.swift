@@ -56,7 +56,7 @@ package enum NameResolver {
     /// The C library finds fewer names than Go. It ignores lines of /etc/hosts, and a search domain that responds with REFUSED ends
     /// its search.
     package static func addresses(of host: String) throws(Failure) -> [String] {
-        let listed = listedAddresses(of: host)
+        let listed = HostAddress.sortedByPreference(listedAddresses(of: host))
         if !listed.isEmpty, !prefersNameServer { return listed }
         do {
             return try systemAddresses(of: host)
@@ -82,12 +82,7 @@ package enum NameResolver {
         var addresses: [String] = []
         var next = unsafe list
         while let entry = unsafe next?.pointee {
-            var text = [CChar](repeating: 0, count: Int(NI_MAXHOST))
-            if unsafe getnameinfo(entry.ai_addr, entry.ai_addrlen, &text, socklen_t(text.count), nil, 0, NI_NUMERICHOST)
-                == 0
-            {
-                addresses.append(string(text))
-            }
+            if let text = unsafe HostAddress.text(of: entry) { addresses.append(text) }
             unsafe next = entry.ai_next
         }
         return addresses
