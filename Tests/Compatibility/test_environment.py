@@ -119,6 +119,15 @@ def test_a_shutdown_ends_the_wait_for_a_name(waiting):
     check("the process ends", wait_until(lambda: not waiting.alive(), 15))
 
 
+def test_a_shutdown_ends_a_lookup(names, waiting):
+    """The resolver would wait for a minute."""
+    names.silent.add(b"m1")
+    count = names.denial_count
+    assert wait_until(lambda: names.denial_count >= count + 2)
+    waiting.process.terminate()
+    check("the process ends", wait_until(lambda: not waiting.alive(), 15))
+
+
 def test_peers_whose_address_has_no_response(names, tmp_path):
     names.silent.add(b"77")
     authority, url = Authority(str(tmp_path)), f"https://127.0.0.1:{(port := free_port())}"

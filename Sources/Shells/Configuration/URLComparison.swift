@@ -18,11 +18,14 @@ package struct URLComparison {
         resolve = { (host) throws(Failure) in
             let start = firstLookup ?? clock.monotonicNanoseconds()
             firstLookup = start
-            while clock.monotonicNanoseconds() - start < 30 * second, !isCancelled() {
-                if let address = try? NameResolver.address(of: host) { return address }
-                Pause.sleep(nanoseconds: second)
+            while true {
+                do throws(Failure) {
+                    return try NameResolver.address(of: host, isCancelled: isCancelled)
+                } catch {
+                    guard clock.monotonicNanoseconds() - start < 30 * second, !isCancelled() else { throw error }
+                    Pause.sleep(nanoseconds: second)
+                }
             }
-            return try NameResolver.address(of: host)
         }
     }
 

@@ -18,6 +18,15 @@ package enum HostAddress {
         return bytes.starts(with: Bytes(repeating: 0, count: 10) + [0xFF, 0xFF]) ? Bytes(bytes.suffix(4)) : bytes
     }
 
+    /// Returns a numeric address in its usual spelling (RFC 5952), with its zone; nil for a name.
+    static func canonical(_ address: String) -> String? {
+        var text = Bytes(repeating: 0, count: Int(INET6_ADDRSTRLEN))
+        guard let bytes = bytes(address),
+            unsafe inet_ntop(bytes.count == 4 ? AF_INET : AF_INET6, bytes, &text, socklen_t(text.count)) != nil
+        else { return nil }
+        return Bytes(text.prefix { $0 != 0 }).text + address.drop { $0 != "%" }
+    }
+
     /// Returns true if a host is an address other than a loopback address and the unspecified one.
     package static func isRoutable(_ host: String) -> Bool {
         bytes(host)?.contains { $0 != 0 } == true && !isLoopback(host)

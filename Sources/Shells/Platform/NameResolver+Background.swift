@@ -1,3 +1,5 @@
+internal import Synchronization
+
 extension NameResolver {
     /// The names come from the configuration and from the members of the cluster.
     private static let lookups = SharedLookups<String, Result<[String], Failure>>(
@@ -11,6 +13,17 @@ extension NameResolver {
             Result { () throws(Failure) in try addresses(of: host) }
         } completion: { result in
             completion(result ?? .failure(Failure("lookup \(host): no thread is available")))
+        }
+    }
+
+    /// Returns the result of `address(of:)`, or fails as soon as the wait is cancelled. The C library cannot end a lookup.
+    package static func address(of host: String, isCancelled: () -> Bool) throws(Failure) -> String {
+        let outcome = Mutex<Result<[String], Failure>?>(nil)
+        lookUp(host) { result in outcome.withLock { $0 = result } }
+        while true {
+            if let result = outcome.withLock(\.self) { return try preferred(of: try result.get(), host) }
+            if isCancelled() { throw Failure("lookup \(host): operation was canceled") }
+            Pause.sleep(nanoseconds: 5_000_000)
         }
     }
 }
