@@ -118,13 +118,22 @@ def test_new_responses_do_not_replace_those_being_read(tmp_path: Path) -> None:
         check("four responses of 28 MB fit into a quarter of 512 MiB, and further ones are refused", states == [(200, False)] * 4 + [(503, False)] * 3, states)
 
 
-def test_streams_do_not_replace_a_new_connection() -> None:
-    with PlainServer(WITH_FEW_DESCRIPTORS) as server, HTTP2Client(server.ports["metrics"]) as hostile, HTTP2Client(server.ports["metrics"]) as probe:
+@pytest.mark.parametrize(("address_count", "stream_count"), [(1, 200), (12, 13)])
+def test_streams_do_not_replace_a_new_connection(address_count: int, stream_count: int) -> None:
+    with PlainServer(WITH_FEW_DESCRIPTORS) as server, contextlib.ExitStack() as stack:
+        hostile = [stack.enter_context(HTTP2Client(server.ports["metrics"], source=f"127.0.0.{number + 1}")) for number in range(address_count)]
+        for client in hostile:
+            client.open(headers({":method": "GET", ":path": "/livez"}))
+            assert client.ping()
+        probe = stack.enter_context(HTTP2Client(server.ports["metrics"]))
         assert probe.ping()
-        hostile.send(b"".join(frame(HEADERS, END_HEADERS, hostile.new_stream().number, headers({":method": "GET", ":path": "/livez"})) for _ in range(200)))
-        assert hostile.ping()
+        for client in hostile:
+            client.send(b"".join(frame(HEADERS, END_HEADERS, client.new_stream().number, headers({":method": "GET", ":path": "/livez"}))
+                                 for _ in range(stream_count)))
+        for client in hostile:
+            client.ping()
         stream = probe.request("GET", "/livez")
-        check("a new connection keeps its slot while 200 streams compete for 48", stream.blocks and stream.status == 200, probe)
+        check(f"a new connection keeps its slot while {address_count * stream_count} streams compete for 48", stream.blocks and stream.status == 200, probe)
 
 
 def test_streams_replace_new_streams() -> None:

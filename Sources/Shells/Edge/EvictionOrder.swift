@@ -17,6 +17,9 @@ package struct EvictionOrder<Element> {
     /// The next connection to evict. Its network has more than half as many connections as any other, unless all have few.
     package var first: Element? { crowds.last?.oldest.flatMap { networks[$0]?.oldest } ?? all.oldest?.element }
 
+    /// Whether `first` is chosen for the size of its network, and not only for its age.
+    package var hasCrowd: Bool { !crowds.isEmpty }
+
     /// Adds a connection. It replaces an earlier connection with the same number.
     ///
     /// - Parameter network: The client's `ConnectionOrigin.network`.

@@ -23,8 +23,8 @@ final class HTTPConnectionTable: Sendable {
     /// Maximum total size of the unread responses to calls, in bytes.
     private static let maxUnreadCallByteCount = 16 << 20
 
-    /// The time for which a connection must have waited before a further stream from its network replaces it. Streams are so cheap
-    /// that they could replace a new connection before its request is read.
+    /// The time for which a connection must have waited before a further stream replaces it. Streams are so cheap that they could
+    /// replace a new connection before its request is read. A flood is not protected from the streams of other networks.
     private static let leastWait = TimeAmount.seconds(1)
 
     private struct Waiting {
@@ -76,7 +76,7 @@ final class HTTPConnectionTable: Sendable {
     func reserve(forFurtherStreamFrom network: UInt64? = nil) -> ID? {
         let replaced = state.withLock { state -> (any Channel)? in
             guard state.channels.count >= maxCount, let first = state.waiting.first,
-                first.network != network || first.protectedUntil <= .now()
+                network == nil || first.protectedUntil <= .now() || state.waiting.hasCrowd && first.network != network
             else { return nil }
             state.waiting.remove(number: first.id.number)
             return state.channels.removeValue(forKey: first.id) ?? nil

@@ -64,13 +64,15 @@ class HTTP2Client:
     """One connection. It reads only while a method sends or waits."""
 
     def __init__(self, endpoint: str, tls: Optional[ssl.SSLContext] = None, window: int = DEFAULT_WINDOW, table_size: Optional[int] = None,
-                 receive_buffer: int = 0) -> None:
-        """`window` applies to each stream and, above the default, to the connection. `receive_buffer` is SO_RCVBUF."""
+                 receive_buffer: int = 0, source: str = "") -> None:
+        """`window` applies to each stream and, above the default, to the connection. `receive_buffer` is SO_RCVBUF, and `source` the own address."""
         host, port = endpoint.split(":")
         self.socket = socket.socket()
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if receive_buffer:
             self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer)
+        if source:
+            self.socket.bind((source, 0))
         self.socket.settimeout(PATIENCE)
         self.socket.connect((host, int(port)))
         if tls:
