@@ -6,8 +6,10 @@ import Testing
     /// Performs all steps. Each element is its own duration.
     private func drain(_ queue: inout HandshakeQueue<UInt64>) -> [UInt64] {
         var order: [UInt64] = []
-        while let now = queue.nextTime, let step = queue.next(now: .max) {
+        var now: UInt64 = 0
+        while queue.nextTime != nil, let step = queue.next(now: now) {
             queue.charge(from: now, to: now + step)
+            now += step
             order.append(step)
         }
         return order
@@ -27,6 +29,17 @@ import Testing
         #expect(queue.nextTime == 0 && queue.next(now: 4 * ordinary) == 9)
         queue.charge(from: 4 * ordinary, to: 5 * ordinary)
         #expect(queue.next(now: 6 * ordinary) == 3 && queue.nextTime == nil)
+    }
+
+    @Test func allNetworksPauseBrieflyAfterASlowStepOfAKnownOne() {
+        var queue = HandshakeQueue<UInt64>()
+        let end: UInt64 = 60_000_000_000
+        queue.markKnown(0)
+        for element in 1...UInt64(2) { queue.append(element, from: 0, isFirstStep: true) }
+        #expect(queue.next(now: 0) == 1)
+        queue.charge(from: 0, to: end)
+        queue.append(3, from: 1, isFirstStep: true)
+        #expect(queue.next(now: end) == nil && queue.nextTime == end + HandshakeQueue<UInt64>.maxPauseNanoseconds)
     }
 
     @Test func removalKeepsTheOrder() {

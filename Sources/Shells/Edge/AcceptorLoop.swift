@@ -59,9 +59,9 @@ final class AcceptorLoop {
     private var steps = HandshakeQueue<Arrival>()
     /// Number of connections that have ended in `steps` since it was last cleaned.
     private var endedStepCount = 0
-    /// Whether a task or a timer waits for the next step.
     private var isTurnQueued = false
-    private var isPausing = false
+    /// The timer for the end of a pause.
+    private var pause: Poller.Timer?
     private var nextNumber: UInt64 = 0
     private var nextServer = 0
     private var isStopped = false
@@ -173,18 +173,19 @@ final class AcceptorLoop {
 
     private func scheduleTurn() {
         guard let time = steps.nextTime, !isTurnQueued else { return }
-        if time <= Poller.time() {
-            isTurnQueued = true
-            poller.enqueue { [self] in
-                takeTurn()
-                isTurnQueued = false
-                scheduleTurn()
-            }
-        } else if !exchange(&isPausing, with: true) {
-            poller.schedule(at: time) { [self] isDue in
-                isPausing = false
+        if let pause = pause.take() { poller.cancel(pause) }
+        guard time <= Poller.time() else {
+            pause = poller.schedule(at: time) { [self] isDue in
+                pause = nil
                 if isDue { scheduleTurn() }
             }
+            return
+        }
+        isTurnQueued = true
+        poller.enqueue { [self] in
+            takeTurn()
+            isTurnQueued = false
+            scheduleTurn()
         }
     }
 

@@ -10,10 +10,12 @@ struct HandshakeQueue<Element> {
 
         var first = RoundRobinQueue<Element>()
         var further = RoundRobinQueue<Element>()
+        var pauseEnd: UInt64 = 0
         /// Number of further steps since the latest first step.
         private var furtherCount = 0
 
-        var isEmpty: Bool { first.isEmpty && further.isEmpty }
+        /// The earliest time of the next step; `max` if there is none.
+        var nextTime: UInt64 { first.isEmpty && further.isEmpty ? .max : pauseEnd }
 
         /// Handshakes in progress mostly precede new handshakes, which could otherwise evict them. Neither kind can exclude the other.
         mutating func next() -> Element? {
@@ -34,20 +36,21 @@ struct HandshakeQueue<Element> {
     /// Maximum number of known networks. A further one replaces an arbitrary one.
     static var maxKnownCount: Int { 16_384 }
 
-    /// Duration that no ordinary step exceeds. After a longer step, the other networks pause for the excess, so that the acceptor can
-    /// accept and read the connections that have arrived meanwhile.
+    /// Duration that no ordinary step exceeds. After a longer step, its group pauses for the excess, so that the acceptor can accept and
+    /// read the connections that have arrived meanwhile.
     static var ordinaryNanoseconds: UInt64 { 10_000_000 }
+    /// Maximum duration of a pause. A step also takes long if the machine is suspended.
+    static var maxPauseNanoseconds: UInt64 { 200_000_000 }
 
     private var knownNetworks: Set<UInt64> = []
     private var known = Steps()
     private var others = Steps()
     /// Time that the known networks may use before the next step of the others.
     private var credit: UInt64 = 0
-    private var pauseEnd: UInt64 = 0
     private var wasKnown = false
 
     /// The earliest time of the next step; nil if there is none.
-    var nextTime: UInt64? { !known.isEmpty ? 0 : others.isEmpty ? nil : pauseEnd }
+    var nextTime: UInt64? { [known.nextTime, others.nextTime].filter { $0 < .max }.min() }
 
     /// Notes that a client in a network has proven its certificate.
     mutating func markKnown(_ network: UInt64) {
@@ -71,15 +74,17 @@ struct HandshakeQueue<Element> {
 
     /// Removes the next step; nil if none is due. `charge` must follow the step.
     mutating func next(now: UInt64) -> Element? {
-        wasKnown = others.isEmpty || now < pauseEnd || credit > 0 && !known.isEmpty
-        return wasKnown ? known.next() : others.next()
+        wasKnown = known.nextTime <= now && (credit > 0 || others.nextTime > now)
+        return wasKnown ? known.next() : others.nextTime <= now ? others.next() : nil
     }
 
     /// Records the start and the end of the latest step.
     mutating func charge(from start: UInt64, to end: UInt64) {
         let duration = end - start
-        guard !wasKnown else { return credit -= min(credit, duration) }
-        credit = max(1, duration)
-        pauseEnd = end + duration - min(duration, Self.ordinaryNanoseconds)
+        let pauseEnd = end + min(duration - min(duration, Self.ordinaryNanoseconds), Self.maxPauseNanoseconds)
+        credit = wasKnown ? credit - min(credit, duration) : max(1, duration)
+        // The others must not fill the pause of the known networks.
+        others.pauseEnd = max(others.pauseEnd, pauseEnd)
+        if wasKnown { known.pauseEnd = pauseEnd }
     }
 }
