@@ -47,7 +47,7 @@ import Testing
             guard let address = addresses[host] else { throw NameResolver.Failure("lookup \(host): no such host") }
             return address
         }
-        bootstrap.urls.resolve = resolve
+        bootstrap.urls.resolve = { host throws(NameResolver.Failure) in [try resolve(host)] }
         bootstrap.services.resolve = resolve
         bootstrap.services.lookUp = { name throws(NameResolver.Failure) in
             guard let records = services[name] else { throw NameResolver.Failure("lookup \(name): no such host") }

@@ -5,8 +5,8 @@ package import Platform
 package struct URLComparison {
     package typealias Failure = NameResolver.Failure
 
-    /// Returns the first address of a host.
-    package var resolve: (_ host: String) throws(Failure) -> String
+    /// Returns the addresses of a host.
+    package var resolve: (_ host: String) throws(Failure) -> [String]
 
     /// Creates a comparison that repeats failed lookups until 30 s after its first lookup. In Kubernetes, the name of a new pod
     /// can appear after its start.
@@ -20,7 +20,7 @@ package struct URLComparison {
             firstLookup = start
             while true {
                 do throws(Failure) {
-                    return try NameResolver.address(of: host, isCancelled: isCancelled)
+                    return try NameResolver.addresses(of: host, isCancelled: isCancelled)
                 } catch {
                     guard clock.monotonicNanoseconds() - start < 30 * second, !isCancelled() else { throw error }
                     Pause.sleep(nanoseconds: second)
@@ -36,25 +36,38 @@ package struct URLComparison {
         if left.map(\.text) == right.map(\.text) { return nil }
         do throws(Failure) {
             let (resolvedLeft, resolvedRight) = (try resolved(left), try resolved(right))
-            if resolvedLeft == resolvedRight { return nil }
-            return "resolved urls: \(GoText.quoted(resolvedLeft)) != \(GoText.quoted(resolvedRight))"
+            // etcd takes the first address, whose family depends on the routes of the machine.
+            if resolvedLeft.ipv4 == resolvedRight.ipv4 || resolvedLeft.ipv6 == resolvedRight.ipv6 { return nil }
+            return "resolved urls: \(GoText.quoted(resolvedLeft.ipv4)) != \(GoText.quoted(resolvedRight.ipv4))"
         } catch {
             return "\(error)"
         }
     }
 
-    private func resolved(_ urls: [ServerURL]) throws(Failure) -> [String] {
-        var texts: [String] = []
+    /// Returns the sorted URLs with numeric addresses in their usual spelling, once for each preferred family.
+    private func resolved(_ urls: [ServerURL]) throws(Failure) -> (ipv4: [String], ipv6: [String]) {
+        var (ipv4, ipv6): ([String], [String]) = ([], [])
         for url in urls {
-            guard !url.isSocketPath, url.host != "localhost", !HostAddress.isNumeric(url.host) else {
-                texts.append(url.text)
-                continue
+            var addresses: [String] = []
+            if !url.isSocketPath, url.host != "localhost" {
+                if let address = HostAddress.canonical(url.host) {
+                    addresses = [address]
+                } else {
+                    addresses = try resolve(url.host)
+                }
             }
-            let address = try resolve(url.host)
-            let host = address.contains(":") ? "[\(address)]" : address
-            texts.append("\(url.scheme.rawValue)://\(host):\(url.port)")
+            func text(prefersIPv6: Bool) -> String {
+                guard let address = addresses.first(where: { $0.contains(":") == prefersIPv6 }) ?? addresses.first
+                else {
+                    return url.text
+                }
+                let host = address.contains(":") ? "[\(address)]" : address
+                return "\(url.scheme.rawValue)://\(host):\(Int(url.port).map(String.init) ?? url.port)"
+            }
+            ipv4.append(text(prefersIPv6: false))
+            ipv6.append(text(prefersIPv6: true))
         }
-        return texts.sorted()
+        return (ipv4.sorted(), ipv6.sorted())
     }
 
     private func quoted(_ urls: [ServerURL]) -> String { GoText.quoted(urls.map(\.text)) }

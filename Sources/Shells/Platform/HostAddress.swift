@@ -19,7 +19,7 @@ package enum HostAddress {
     }
 
     /// Returns a numeric address in its usual spelling (RFC 5952), with its zone; nil for a name.
-    static func canonical(_ address: String) -> String? {
+    package static func canonical(_ address: String) -> String? {
         var text = Bytes(repeating: 0, count: Int(INET6_ADDRSTRLEN))
         guard let bytes = bytes(address),
             unsafe inet_ntop(bytes.count == 4 ? AF_INET : AF_INET6, bytes, &text, socklen_t(text.count)) != nil

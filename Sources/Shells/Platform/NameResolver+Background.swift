@@ -16,12 +16,12 @@ extension NameResolver {
         }
     }
 
-    /// Returns the result of `address(of:)`, or fails as soon as the wait is cancelled. The C library cannot end a lookup.
-    package static func address(of host: String, isCancelled: () -> Bool) throws(Failure) -> String {
+    /// Returns the result of `addresses(of:)`, or fails as soon as the wait is cancelled. The C library cannot end a lookup.
+    package static func addresses(of host: String, isCancelled: () -> Bool) throws(Failure) -> [String] {
         let outcome = Mutex<Result<[String], Failure>?>(nil)
         lookUp(host) { result in outcome.withLock { $0 = result } }
         while true {
-            if let result = outcome.withLock(\.self) { return try preferred(of: try result.get(), host) }
+            if let result = outcome.withLock(\.self) { return try result.get() }
             if isCancelled() { throw Failure("lookup \(host): operation was canceled") }
             Pause.sleep(nanoseconds: 5_000_000)
         }

@@ -16,9 +16,6 @@ package enum NameResolver {
     /// Number of the PTR record type.
     private static let pointerRecordType: Int32 = 12
 
-    /// Time in nanoseconds after which no further search domain is tried. A silent name server would cost a timeout for each.
-    private static let searchNanoseconds: UInt64 = 2_000_000_000
-
     /// Looks up the SRV records of a service, such as `_etcd-server._tcp.example.com`. Blocks until the response
     /// arrives or the timeout in resolv.conf expires.
     package static func services(_ name: String) throws(Failure) -> [ServiceRecord] {
@@ -47,10 +44,7 @@ package enum NameResolver {
 
     /// Returns the numeric address of a host. IPv4 addresses are preferred. A numeric address is returned unchanged.
     package static func address(of host: String) throws(Failure) -> String {
-        try preferred(of: try addresses(of: host), host)
-    }
-
-    static func preferred(of all: [String], _ host: String) throws(Failure) -> String {
+        let all = try addresses(of: host)
         guard let address = all.first(where: { !$0.contains(":") }) ?? all.first else {
             throw Failure("lookup \(host): no such host")
         }
@@ -64,13 +58,10 @@ package enum NameResolver {
     package static func addresses(of host: String) throws(Failure) -> [String] {
         let listed = HostAddress.sortedByPreference(listedAddresses(of: host))
         if !listed.isEmpty, !prefersNameServer { return listed }
-        let clock = RealClock()
-        let end = clock.monotonicNanoseconds() + searchNanoseconds
         do {
             return try systemAddresses(of: host)
         } catch {
-            for domain in host.hasSuffix(".") ? [] : searchDomains.dropFirst() where clock.monotonicNanoseconds() < end
-            {
+            for domain in host.hasSuffix(".") ? [] : searchDomains.dropFirst() {
                 if let found = try? systemAddresses(of: "\(host).\(domain).") { return found }
             }
             if listed.isEmpty { throw error }

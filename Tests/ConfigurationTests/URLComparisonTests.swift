@@ -1,0 +1,17 @@
+import Configuration
+import Testing
+
+@Suite struct URLComparisonTests {
+    /// etcd 3.6.14 regards the first five pairs as equal, the pairs with a name depending on the routes of the machine.
+    @Test(arguments: [
+        ("[2001:DB8:0:0::5]:1", "[2001:db8::5]:1", true), ("[::ffff:10.0.0.5]:1", "10.0.0.5:01", true),
+        ("both:1", "10.0.0.5:1", true), ("both:1", "[2001:db8:0::5]:1", true), ("both:01", "both:1", true),
+        ("both:1", "10.0.0.6:1", false), ("both:1", "10.0.0.5:2", false), ("localhost:1", "127.0.0.1:1", false),
+    ])
+    func equivalentURLs(left: String, right: String, isEqual: Bool) throws {
+        var comparison = URLComparison()
+        comparison.resolve = { _ in ["2001:db8::5", "10.0.0.5", "10.0.0.6"] }
+        let difference = try comparison.difference([ServerURL("http://" + left)], [ServerURL("http://" + right)])
+        #expect((difference == nil) == isEqual)
+    }
+}
