@@ -207,20 +207,22 @@ LOOKUPS = {
     "/etc/hosts before the name server": ("peer.stale.test", "127.0.0.7 peer.stale.test", "files dns", ""),
     "the name server before /etc/hosts": ("peer.cluster.test", "127.0.0.6 peer.cluster.test", "dns files", ""),
     "/etc/hosts after the name server": ("peer.listed.test", "127.0.0.7 peer.listed.test.", "dns files", ""),
-    "a search domain that is refused": ("peer", "", "files dns", "refused.test cluster.test")}
+    "a search domain that is refused": ("peer", "", "files dns", "refused.test cluster.test"),
+    "a search domain that is silent": ("peer", "", "files dns", "silent.test cluster.test")}
 
 
 @pytest.mark.parametrize("case", LOOKUPS)
 def test_lookups(case: str) -> None:
     """dnsmasq refuses the names of other domains. Many container images have no /etc/host.conf."""
     host, hosts, sources, search = LOOKUPS[case]
-    records = ["--address=/cluster.test/127.0.0.7", "--address=/stale.test/127.0.0.6", "--local=/cluster.test/stale.test/listed.test/"]
+    records = ["--address=/cluster.test/127.0.0.7", "--address=/stale.test/127.0.0.6", "--local=/cluster.test/stale.test/listed.test/",
+               "--server=/silent.test/127.0.0.1#9"]
     with name_server(records, search), system_file("/etc/hosts", f"127.0.0.1 localhost\n{hosts}\n"), system_file("/etc/host.conf", ""), \
             system_file("/etc/nsswitch.conf", f"hosts: {sources}\n"), socket.create_server(("127.0.0.7", 0)) as peer, contextlib.closing(Server()) as server:
         own = server.command[server.command.index("--initial-cluster") + 1]
         set_flag(server, "--initial-cluster", f"{own},other=http://{host}:{peer.getsockname()[1]}")
         server.launch()
-        check(f"a member finds its peer with {case}", select.select([peer], [], [], 2 * PATIENCE)[0], host)
+        check(f"a member finds its peer with {case}", select.select([peer], [], [], 4 * PATIENCE)[0], host)
 
 
 @pytest.mark.usefixtures("addresses")
@@ -305,6 +307,22 @@ def test_shutdown_completes_a_slow_response() -> None:
             client.receive()
             client.flush()
         check("a response that takes 3.5 s is complete", call.grpc_status == (0, ""), (call, client))
+
+
+def test_shutdown_completes_a_slow_response_of_the_gateway() -> None:
+    endpoint = free_endpoint()
+    with Server(flags=["--listen-client-http-urls", f"http://{endpoint}"]) as server, server.client() as other, \
+            HTTP2Client(endpoint, window=16 << 20, receive_buffer=1 << 16) as client:
+        other.call("KV/Put", key=b"k", value=bytes(1_000_000))
+        stream = client.start_request("POST", "/v3/kv/range", b'{"key":"aw=="}')
+        assert client.wait(lambda: stream.blocks), client
+        server.process.terminate()
+        start = time.monotonic()
+        while not stream.is_closed and not client.is_closed:
+            time.sleep(max(0.0, start + len(stream.body) / 1_000_000 - time.monotonic()))
+            client.receive()
+            client.flush()
+        check("a response that takes 1.3 s is complete", stream.is_ended, (stream, client))
 
 
 def test_shutdown_ends_a_late_watch(tmp_path: Path) -> None:

@@ -75,6 +75,7 @@ final class HTTP2Connection: ChannelDuplexHandler {
     // MARK: Input
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard !isClosing else { return }
         let bytes = unwrapInboundIn(data)
         guard let heldCount = input?.readableBytes else {
             input = bytes
@@ -107,7 +108,7 @@ final class HTTP2Connection: ChannelDuplexHandler {
 
     /// Reads no input while the client does not read, because frames such as PING cause output.
     func read(context: ChannelHandlerContext) {
-        isReadPending = !context.channel.isWritable || input != nil
+        isReadPending = !isClosing && (!context.channel.isWritable || input != nil)
         if !isReadPending { context.read() }
     }
 
@@ -139,8 +140,22 @@ final class HTTP2Connection: ChannelDuplexHandler {
         guard let context, session.hasEnded || isDraining && streams.isEmpty, !exchange(&isClosing, with: true) else {
             return
         }
+        input = nil
+        context.read()
         context.writeAndFlush(wrapOutboundOut(ByteBuffer())).assumeIsolated().whenComplete { _ in
-            context.close(promise: nil)
+            context.close(mode: .output, promise: nil)
+            self.linger(earlierCount: .max)
+        }
+    }
+
+    /// Discards input until the client closes the connection, or stops receiving the last output. After a close, the client's next frame
+    /// would reset the connection and drop that output.
+    private func linger(earlierCount: Int) {
+        guard let context else { return }
+        let count = (context.channel as? ConnectionChannel)?.undeliveredByteCount ?? 0
+        guard count < earlierCount, isDraining || earlierCount == .max else { return context.close(promise: nil) }
+        context.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(settings.lingerMilliseconds)) { [weak self] in
+            self?.linger(earlierCount: count)
         }
     }
 
