@@ -13,8 +13,8 @@ import pytest
 from support.capacity import OPENINGS, PATIENCE, WITH_FEW_DESCRIPTORS, WITH_LITTLE_MEMORY, failure, idle_connections
 from support.certificates import client_hello, openssl
 from support.checks import check
-from support.ports import Certificates, SecureServer
-from support.servers import wait_until
+from support.ports import Certificates, SecureServer, free_endpoint, set_flag
+from support.servers import Server, wait_until
 from support.variants import der
 
 
@@ -162,6 +162,30 @@ def test_strangers_do_not_delay_a_known_peer(empty_count: int, tmp_path: Path) -
         problem = failure(server.peer, "/version", peer)
         count = len(poll.poll(0)) - before
         check("fewer than 30 of them precede the handshake of a known peer", not problem and before < 120 and count < 30, (problem, before, count))
+
+
+def test_expensive_extension_of_a_server(tmp_path: Path) -> None:
+    """OpenSSL 3.0 would copy the long issuer for each distribution point. The policy skips their tag, which has a long form."""
+    attribute = der.sequence(der.oid("1.2"), b"\x0c\1a")
+    points = der.sequence(*[der.sequence(b"\xbf\0" + vector(b"\xa1" + vector(attribute, 1), 1))] * 2000)
+    extensions = der.sequence(der.sequence(der.oid("2.5.29.31"), der.octet_string(points)))
+    key = subprocess.run(["openssl", "pkey", "-in", Certificates(str(tmp_path)).key, "-pubout", "-outform", "DER"], capture_output=True, check=True).stdout
+    signature, validity = der.sequence(der.oid("1.2.840.10045.4.3.2")), der.sequence(der.hours_from_now(-1), der.hours_from_now(1))
+    signed = der.sequence(b"\xa0\3\2\1\2", der.integer(1), signature, der.sequence(*[b"\x31" + vector(attribute, 1)] * 500), validity, der.sequence(), key,
+                          b"\xa3\x82" + vector(extensions))
+    response = handshake_records(2, b"\3\3" + bytes(33) + b"\xc0\x2b\0" + vector(b"\xff\1\0\1\0")) \
+        + handshake_records(11, vector(vector(der.sequence(signed, signature, der.bit_string(b"")), 3), 3)) + handshake_records(0xEE, b"")
+    with socket.create_server(("127.0.0.1", 0)) as peer, contextlib.closing(Server(flags=["--peer-auto-tls"], peer_url=f"https://{free_endpoint()}")) as server:
+        own = server.command[server.command.index("--initial-cluster") + 1]
+        set_flag(server, "--initial-cluster", f"{own},other=https://127.0.0.1:{peer.getsockname()[1]}")
+        server.launch()
+        peer.settimeout(2 * PATIENCE)
+        with peer.accept()[0] as connection:
+            connection.settimeout(60)
+            connection.sendall(response)
+            alert = connection.makefile("rb").read()[-2:]
+        megabytes = server.memory("VmHWM") >> 20
+        check("the certificate is accepted within 100 MB, and the next message is not", alert == b"\2\x0a" and megabytes <= 100, (alert, megabytes))
 
 
 def test_configuration_of_openssl_is_ignored(tmp_path: Path) -> None:

@@ -8,8 +8,8 @@ import Testing
         var order: [UInt64] = []
         var now: UInt64 = 0
         while queue.nextTime != nil, let step = queue.next(now: now) {
-            queue.charge(from: now, to: now + step)
             now += step
+            queue.charge(duration: step, now: now)
             order.append(step)
         }
         return order
@@ -21,25 +21,25 @@ import Testing
         queue.markKnown(0)
         for element in 1...UInt64(3) { queue.append(element, from: 1, isFirstStep: true) }
         #expect(queue.next(now: 0) == 1)
-        queue.charge(from: 0, to: ordinary)
+        queue.charge(duration: ordinary, now: ordinary)
         #expect(queue.next(now: ordinary) == 2)
-        queue.charge(from: ordinary, to: 4 * ordinary)
+        queue.charge(duration: 3 * ordinary, now: 4 * ordinary)
         #expect(queue.nextTime == 6 * ordinary && queue.next(now: 4 * ordinary) == nil)
         queue.append(9, from: 0, isFirstStep: true)
         #expect(queue.nextTime == 0 && queue.next(now: 4 * ordinary) == 9)
-        queue.charge(from: 4 * ordinary, to: 5 * ordinary)
+        queue.charge(duration: ordinary, now: 5 * ordinary)
         #expect(queue.next(now: 6 * ordinary) == 3 && queue.nextTime == nil)
     }
 
-    @Test func allNetworksPauseBrieflyAfterASlowStepOfAKnownOne() {
+    @Test func allNetworksPauseAfterASlowStepOfAKnownOne() {
         var queue = HandshakeQueue<UInt64>()
-        let end: UInt64 = 60_000_000_000
+        let end = 3 * HandshakeQueue<UInt64>.ordinaryNanoseconds
         queue.markKnown(0)
         for element in 1...UInt64(2) { queue.append(element, from: 0, isFirstStep: true) }
         #expect(queue.next(now: 0) == 1)
-        queue.charge(from: 0, to: end)
+        queue.charge(duration: end, now: end)
         queue.append(3, from: 1, isFirstStep: true)
-        #expect(queue.next(now: end) == nil && queue.nextTime == end + HandshakeQueue<UInt64>.maxPauseNanoseconds)
+        #expect(queue.next(now: end) == nil && queue.nextTime == 5 * HandshakeQueue<UInt64>.ordinaryNanoseconds)
     }
 
     @Test func removalKeepsTheOrder() {

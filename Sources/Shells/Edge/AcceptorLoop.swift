@@ -190,9 +190,9 @@ final class AcceptorLoop {
     }
 
     private func takeTurn() {
-        let start = Poller.time()
-        guard let arrival = steps.next(now: start) else { return }
-        defer { steps.charge(from: start, to: Poller.time()) }
+        guard let arrival = steps.next(now: Poller.time()) else { return }
+        let start = Self.cpuNanoseconds()
+        defer { steps.charge(duration: Self.cpuNanoseconds() - start, now: Poller.time()) }
         arrival.isQueued = false
         guard arrival.state == .handshaking, let context = arrival.services.tls else { return }
         let connection = arrival.connection
@@ -203,6 +203,13 @@ final class AcceptorLoop {
                 context, socket: connection.socket, party: .client(address: connection.origin.host))
         }
         continueHandshake(arrival)
+    }
+
+    /// Returns the CPU time of this thread.
+    private static func cpuNanoseconds() -> UInt64 {
+        var time = timespec()
+        _ = unsafe clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
+        return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
     }
 
     private func continueHandshake(_ arrival: Arrival) {

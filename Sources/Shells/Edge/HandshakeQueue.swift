@@ -39,8 +39,6 @@ struct HandshakeQueue<Element> {
     /// Duration that no ordinary step exceeds. After a longer step, its group pauses for the excess, so that the acceptor can accept and
     /// read the connections that have arrived meanwhile.
     static var ordinaryNanoseconds: UInt64 { 10_000_000 }
-    /// Maximum duration of a pause. A step also takes long if the machine is suspended.
-    static var maxPauseNanoseconds: UInt64 { 200_000_000 }
 
     private var knownNetworks: Set<UInt64> = []
     private var known = Steps()
@@ -78,10 +76,11 @@ struct HandshakeQueue<Element> {
         return wasKnown ? known.next() : others.nextTime <= now ? others.next() : nil
     }
 
-    /// Records the start and the end of the latest step.
-    mutating func charge(from start: UInt64, to end: UInt64) {
-        let duration = end - start
-        let pauseEnd = end + min(duration - min(duration, Self.ordinaryNanoseconds), Self.maxPauseNanoseconds)
+    /// Records the latest step, which has just ended.
+    ///
+    /// - Parameter duration: Its CPU time. A busy or suspended machine must not cause pauses.
+    mutating func charge(duration: UInt64, now: UInt64) {
+        let pauseEnd = now + duration - min(duration, Self.ordinaryNanoseconds)
         credit = wasKnown ? credit - min(credit, duration) : max(1, duration)
         // The others must not fill the pause of the known networks.
         others.pauseEnd = max(others.pauseEnd, pauseEnd)

@@ -44,7 +44,10 @@ enum OpenSSLCertificate {
     /// Outside of its verification, OpenSSL requires `digitalSignature` for a key on an elliptic curve (TLS 1.2), and a signature whose
     /// algorithm the other side has listed (TLS 1.3). Go requires neither. OpenSSL reads both from a summary that it computes once, so
     /// the extensions and a rare algorithm are replaced during this computation.
-    static func exempt(_ certificate: OpaquePointer?) {
+    ///
+    /// - Parameter isOwn: False for the other side's certificate. Its signature is irrelevant, and a summary of its real extensions can
+    ///   take seconds.
+    static func exempt(_ certificate: OpaquePointer?, isOwn: Bool) {
         ERR_set_mark()
         defer { ERR_pop_to_mark() }
         var algorithm: UnsafePointer<X509_ALGOR>?
@@ -55,7 +58,7 @@ enum OpenSSLCertificate {
         let signatureType = unsafe signature.pointee.algorithm
 
         // Clients list the signatures of their own authorities, but never rare ones. Almost all list this one.
-        if unsafe !hasUsualSignature(certificate) {
+        if isOwn, unsafe !hasUsualSignature(certificate) {
             unsafe signature.pointee.algorithm = OBJ_nid2obj(NID_sha256WithRSAEncryption)
         }
         for index in unsafe extensions.indices {

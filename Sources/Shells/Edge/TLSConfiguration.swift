@@ -98,7 +98,7 @@ final class TLSConfiguration: @unchecked Sendable {
                 if index == 0 { throw failure } else { continue }
             }
             defer { unsafe X509_free(certificate) }
-            unsafe OpenSSLCertificate.exempt(certificate)
+            unsafe OpenSSLCertificate.exempt(certificate, isOwn: true)
             let isUsed =
                 unsafe index == 0
                 ? SSL_CTX_use_certificate(pointer, certificate) == 1

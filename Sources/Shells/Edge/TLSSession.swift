@@ -145,7 +145,7 @@ final class TLSSession {
             return 0
         }
         // OpenSSL has no rule for the certificate of a client.
-        if case .server = session.party { unsafe OpenSSLCertificate.exempt(leaf) }
+        if case .server = session.party { unsafe OpenSSLCertificate.exempt(leaf, isOwn: false) }
         return 1
     }
 
