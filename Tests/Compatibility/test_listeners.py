@@ -325,6 +325,18 @@ def test_shutdown_completes_a_slow_response_of_the_gateway() -> None:
         check("a response that takes 1.3 s is complete", stream.is_ended, (stream, client))
 
 
+def test_shutdown_waits_for_a_client_with_http1() -> None:
+    """The response exceeds the system's buffers."""
+    with Server() as server, server.client() as other, HTTPClient(server.endpoint) as client:
+        for number in range(12):
+            other.call("KV/Put", key=b"k%d" % number, value=bytes(1_000_000))
+        client.connection.request("POST", "/v3/kv/range", '{"key":"aw==","range_end":"bA=="}')
+        response = client.connection.getresponse()
+        server.process.terminate()
+        time.sleep(1)
+        check("a client that reads after a second receives the whole response", len(response.read()) > 16_000_000, response.length)
+
+
 def test_shutdown_ends_a_late_watch(tmp_path: Path) -> None:
     """The request was sent before the client received GOAWAY."""
     certificates = Certificates(str(tmp_path))

@@ -134,9 +134,8 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         }
         switch state {
         case .idle, .reading, .streaming: context.close(promise: nil)
-        case .blocked, .finishing: if event is Drain { linger(context) } else { isLastRequest = true }
         case .upgrading: abort(context)
-        case .responding: isLastRequest = true
+        case .responding, .blocked, .finishing: isLastRequest = true
         // Like Go's server, treats the end of the client's output as the end of the client.
         case .exchanging: if event is Drain { isLastRequest = true } else { context.close(promise: nil) }
         case .closing: if !(event is Drain) { context.close(promise: nil) }
@@ -474,16 +473,12 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     private func closeOutput() {
         guard let context, case .finishing = state else { return }
         state = .closing
-        linger(context)
-        context.close(mode: .output, promise: nil)
-    }
-
-    private func linger(_ context: ChannelHandlerContext) {
         timer?.cancel()
         let limit = TimeAmount.milliseconds(settings.lingerMilliseconds)
         timer = context.eventLoop.assumeIsolated().scheduleTask(in: limit) { [weak self] in
             self?.context?.close(promise: nil)
         }
+        context.close(mode: .output, promise: nil)
     }
 
     private func beginStream(_ fields: [HTTPField], _ writer: any HTTPBodyWriter) {
