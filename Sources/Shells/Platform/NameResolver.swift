@@ -61,7 +61,9 @@ package enum NameResolver {
         do {
             return try systemAddresses(of: host)
         } catch {
-            for domain in host.hasSuffix(".") ? [] : searchDomains.dropFirst() {
+            // The first domain has been tried, but its name can appear while silent domains time out.
+            let domains = host.hasSuffix(".") ? [] : searchDomains
+            for domain in domains.count > 1 ? domains[1...] + domains[..<1] : [] {
                 if let found = try? systemAddresses(of: "\(host).\(domain).") { return found }
             }
             if listed.isEmpty { throw error }
