@@ -15,6 +15,7 @@ from support.capacity import FEW_DESCRIPTORS, OPENINGS, PATIENCE, WITH_FEW_DESCR
 from support.certificates import Authority
 from support.checks import check, note
 from support.cluster import Cluster, Location, Member, Settings, command_line
+from support.http2 import WINDOW_UPDATE, frame
 from support.http2_client import HTTP2Client
 from support.http_client import HTTPClient
 from support.names import name_server, system_file
@@ -335,6 +336,19 @@ def test_shutdown_waits_for_a_client_with_http1() -> None:
         server.process.terminate()
         time.sleep(1)
         check("a client that reads after a second receives the whole response", len(response.read()) > 16_000_000, response.length)
+
+
+def test_shutdown_completes_a_short_response_without_a_window(tmp_path: Path) -> None:
+    certificates = Certificates(str(tmp_path))
+    with SecureServer(certificates) as server, HTTP2Client(server.endpoint, certificates.context("h2"), window=0) as client:
+        stream = client.start_request("GET", "/version")
+        assert client.wait(lambda: stream.blocks), client
+        server.process.terminate()
+        assert client.wait(lambda: client.goaway), client
+        client.wait(lambda: stream.is_closed, 0.5)
+        stream.receive_window = 1000
+        client.send(frame(WINDOW_UPDATE, 0, stream.number, (1000).to_bytes(4, "big")))
+        check("the body follows a late window", client.finish(stream).is_ended, stream)
 
 
 def test_shutdown_ends_a_late_watch(tmp_path: Path) -> None:

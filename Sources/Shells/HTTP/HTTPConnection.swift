@@ -76,6 +76,8 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     private var waitStart = NIODeadline.now()
     private var timer: Scheduled<Void>?
     private var output: OutputProgress
+    /// Succeeds when the latest response has been sent.
+    private var responseEnd: EventLoopFuture<Void>?
 
     init(id: HTTPConnectionTable.ID?, table: HTTPConnectionTable, settings: HTTPServerSettings, port: HTTPPort) {
         self.id = id
@@ -133,6 +135,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
             return
         }
         switch state {
+        case .idle where context.channel.unsentOutputByteCount > 0: closeAfterResponse()
         case .idle, .reading, .streaming: context.close(promise: nil)
         case .upgrading: abort(context)
         case .responding, .blocked, .finishing: isLastRequest = true
@@ -187,8 +190,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         context.fireChannelWritabilityChanged()
     }
 
-    /// Closes the connection if the client does not send its request in time. The server's own delays do not count, nor does
-    /// the time in which the client reads a response.
+    /// Closes the connection if a request is late. Neither the server's own delays count, nor the time for reading a response.
     private func scheduleTimeout(_ context: ChannelHandlerContext) {
         let limit = TimeAmount.milliseconds(settings.requestTimeoutMilliseconds)
         timer = context.eventLoop.assumeIsolated().scheduleTask(deadline: waitStart + limit) { [weak self] in
@@ -219,9 +221,8 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         case (.head(let head), .idle): begin(head.streamSafe, context)
         case (.body(let chunk), .reading(let action)): receive(chunk, action)
         case (.end(let trailers), .reading(let action)): perform(action, trailers, context)
-        default:
-            // Ignores the rest of a request that was rejected or already has its response.
-            break
+        // Ignores the rest of a request that was rejected or already has its response.
+        default: break
         }
     }
 
@@ -459,8 +460,11 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         }
         // Updates the state first, because the write can trigger the next request.
         state = closes ? .finishing : .idle
-        guard closes else { return context.writeAndFlush(wrapOutboundOut(.end(nil)), promise: nil) }
-        context.writeAndFlush(wrapOutboundOut(.end(nil))).assumeIsolated().whenSuccess { self.closeOutput() }
+        let end = context.eventLoop.makePromise(of: Void.self)
+        responseEnd = end.futureResult
+        context.writeAndFlush(wrapOutboundOut(.end(nil)), promise: end)
+        guard closes else { return }
+        closeAfterResponse()
         // The rest of a rejected request is discarded, even if its receiver was behind.
         readIfAllowed(context)
     }
@@ -469,16 +473,19 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         if let id { table.updateResponse(responseKind, id, of: context.channel) }
     }
 
-    /// Closes the connection after the client has received the response, which the socket has accepted.
-    private func closeOutput() {
-        guard let context, case .finishing = state else { return }
-        state = .closing
-        timer?.cancel()
-        let limit = TimeAmount.milliseconds(settings.lingerMilliseconds)
-        timer = context.eventLoop.assumeIsolated().scheduleTask(in: limit) { [weak self] in
-            self?.context?.close(promise: nil)
+    /// Closes the output once the socket has accepted the response, and the connection once the client has received it.
+    private func closeAfterResponse() {
+        if case .idle = state { state = .finishing }
+        responseEnd?.assumeIsolated().whenSuccess { [self] in
+            guard let context, case .finishing = state else { return }
+            state = .closing
+            timer?.cancel()
+            let limit = TimeAmount.milliseconds(settings.lingerMilliseconds)
+            timer = context.eventLoop.assumeIsolated().scheduleTask(in: limit) { [weak self] in
+                self?.context?.close(promise: nil)
+            }
+            context.close(mode: .output, promise: nil)
         }
-        context.close(mode: .output, promise: nil)
     }
 
     private func beginStream(_ fields: [HTTPField], _ writer: any HTTPBodyWriter) {
