@@ -14,7 +14,7 @@ import pytest
 
 from support.certificates import Authority, credentials, openssl, replace
 from support.checks import check
-from support.servers import ETCD, ETCDCTLS, SERVER, Client, Server, free_port, log_records, run, wait_until
+from support.servers import ETCD, ETCDCTLS, RELEASES, SERVER, Client, Server, etcd_program, free_port, log_records, run, wait_until
 
 RANGE = "/etcdserverpb.KV/Range"
 
@@ -269,7 +269,8 @@ def test_invalid_files(files):  # pylint: disable=redefined-outer-name
 
 @pytest.mark.parametrize("name", ["etcd", "Martlet"])
 def test_both_schemes_at_one_address(name, files):  # pylint: disable=redefined-outer-name
-    server = Server(ETCD if name == "etcd" else SERVER, files.flags(), credentials=credentials(files.authority.certificate))
+    """On a busy machine, etcd 3.5.1 has reset the plain connection."""
+    server = Server(etcd_program(list(RELEASES)[-1]) if name == "etcd" else SERVER, files.flags(), credentials=credentials(files.authority.certificate))
     server.command[server.command.index("--listen-client-urls") + 1] += f",http://{server.endpoint}"
     with server, server.client() as secure, Client(server.endpoint) as plain:
         secure.call("KV/Put", key=b"k", value=b"v")
