@@ -26,6 +26,22 @@ package struct BackwardWriter {
         position = count
     }
 
+    /// Returns the `byteCount` bytes that `body` writes.
+    @inline(__always)
+    static func write(byteCount: Int, _ body: (inout BackwardWriter) -> Void) -> Bytes {
+        // In Swift 6.3, `init(unsafeUninitializedCapacity:)` looks up the array's type at run time.
+        var bytes: Bytes = []
+        bytes.append(addingCapacity: byteCount) { output in
+            unsafe output.withUnsafeMutableBufferPointer { buffer, initializedCount in
+                var writer = unsafe BackwardWriter(buffer, count: byteCount)
+                body(&writer)
+                assertAlways(writer.position == 0, "the encoded message has the computed length")
+                initializedCount = byteCount
+            }
+        }
+        return bytes
+    }
+
     /// Reserves bytes before the written ones.
     @inline(__always)
     private mutating func take(_ byteCount: Int) -> UnsafeMutablePointer<UInt8> {

@@ -35,13 +35,7 @@ extension EtcdMessage {
 
     /// Returns the encoded message.
     package func encoded() -> Bytes {
-        let byteCount = encodedByteCount
-        return unsafe Bytes(unsafeUninitializedCapacity: byteCount) { buffer, initializedCount in
-            var writer = unsafe BackwardWriter(buffer, count: byteCount)
-            encode(into: &writer)
-            assertAlways(writer.position == 0, "the encoded message has the computed length")
-            initializedCount = byteCount
-        }
+        BackwardWriter.write(byteCount: encodedByteCount) { encode(into: &$0) }
     }
 }
 

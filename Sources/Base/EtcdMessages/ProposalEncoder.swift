@@ -22,8 +22,7 @@ package enum ProposalEncoder {
         let byteCount =
             ProtoSize.field(field, contentByteCount: payload.byteCount)
             + ProtoSize.field(headerField, message: header)
-        return unsafe Bytes(unsafeUninitializedCapacity: byteCount) { buffer, initializedCount in
-            var writer = unsafe BackwardWriter(buffer, count: byteCount)
+        return BackwardWriter.write(byteCount: byteCount) { writer in
             if field < headerField {
                 writer.field(headerField, message: header)
                 writer.field(field, content: payload)
@@ -31,8 +30,6 @@ package enum ProposalEncoder {
                 writer.field(field, content: payload)
                 writer.field(headerField, message: header)
             }
-            assertAlways(writer.position == 0, "the encoded entry has the computed length")
-            initializedCount = byteCount
         }
     }
 

@@ -44,7 +44,7 @@ extension Applier {
         switch entry.type {
         case .confChange: _ = applyConfChange(entry.data ?? [])
         case .confChangeV2: _ = applyConfChangeV2(entry.data ?? [])
-        case .normal: try applyMembershipAgain(EntryRequest(entry.data ?? []))
+        case .normal: try applyMembershipAgain(EntryRequest(entry.data ?? [], decoder))
         default: break
         }
     }

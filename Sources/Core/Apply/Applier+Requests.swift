@@ -11,7 +11,7 @@ extension Applier {
     /// Applies the request of an entry. An empty entry is the first one of a new leader and has no effect.
     func applyNormal(_ data: Bytes, index: LogIndex, isAwaited: (UInt64) -> Bool) throws(ApplyError) -> ApplyOutcome {
         if data.isEmpty { return ApplyOutcome() }
-        switch EntryRequest(data) {
+        switch EntryRequest(data, decoder) {
         case .malformed:
             return ApplyOutcome(result: .failure(.malformedEntry("an undecodable request")))
         case .old(let request):

@@ -20,6 +20,7 @@ package final class Applier {
     package let leases: Lessor
     package let auth: AuthStore
     package let alarms: AlarmStore
+    let decoder = MessageDecoder()
 
     /// Reads the stored state, and attaches the keys in `mvcc` to their leases.
     package static func open(store: Store, mvcc: MVCCStore, settings: ApplySettings) throws(ApplyError) -> Applier {

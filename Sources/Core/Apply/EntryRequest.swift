@@ -14,9 +14,9 @@ enum EntryRequest {
     /// Decodes an entry's data. Field 2 is checked first. In an `InternalRaftRequest` it contains a v2 request. In a
     /// plain v2 request it contains the method, which is not a valid message (etcd v3.6 `server/etcdserver/server.go`,
     /// `applyEntryNormal`).
-    init(_ data: Bytes) {
+    init(_ data: Bytes, _ decoder: MessageDecoder) {
         do throws(MessageError) {
-            let request = try InternalRaftRequest(decoding: data)
+            let request = try unsafe decoder.decode(InternalRaftRequest.self, data.span.bytes)
             if request.v2.isEmpty {
                 self = .current(request)
                 return
