@@ -28,9 +28,7 @@ import Testing
                 response.count = Int64(request.key.count)
                 let token = server.metadata(call, "token") ?? []
                 response.more = token == Bytes(text: "secret")
-                server.respond(to: call, byteCount: response.encodedByteCount) { output in
-                    for byte in response.encoded() { output.append(byte) }
-                }
+                server.respond(to: call, message: response.encoded())
             }
         }
 

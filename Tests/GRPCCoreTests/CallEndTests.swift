@@ -61,7 +61,6 @@ import Testing
                 server.finish(stale)
                 server.pauseReads(stale)
                 server.resumeReads(stale)
-                server.respond(to: stale, byteCount: 1) { _ in Issue.record("the call has ended") }
                 let foreign = CallID(index: 4_000_000, generation: 0)
                 server.respond(to: foreign, message: [1])
                 sawNothing.update {

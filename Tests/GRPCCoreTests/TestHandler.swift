@@ -91,9 +91,9 @@ final class TestHandler: CallHandler {
             server.respond(to: call, message: Bytes(repeating: 0, count: Int(Bytes(copying: message).text) ?? 0))
         default:
             let bytes = Bytes(copying: message)
-            server.respond(to: call, byteCount: bytes.count) { output in
-                for byte in bytes { output.append(byte) }
-            }
+            // The echo has two parts, so that every length tests how they are joined.
+            let prefix = Bytes(bytes.prefix(3))
+            server.respond(to: call, prefix: prefix.span.bytes, body: Bytes(bytes.dropFirst(3)))
         }
         // A second response uses an outdated call ID and must be ignored.
         if test != .hold { server.respond(to: call, message: [1]) }

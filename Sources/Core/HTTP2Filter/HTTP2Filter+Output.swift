@@ -213,14 +213,16 @@ extension HTTP2Filter {
     /// - Parameter addsHead: True to begin the block with the fields of a successful gRPC response.
     func sendHeaders(_ fields: Span<UInt8>, addsHead: Bool = false, stream id: UInt32, endsStream: Bool) {
         keepalive.sentResponse()
-        var block = exchange(&context.block, with: [])
-        block.removeAll(keepingCapacity: true)
         // A table without capacity satisfies every limit that the client can set (RFC 7541, section 4.2).
-        if !exchange(&hasSentHeaders, with: true) { block.append(Self.emptyTable) }
-        if addsHead { block += Self.responseHead }
-        block.append(fields)
+        let setsTable = !exchange(&hasSentHeaders, with: true)
+        guard setsTable || addsHead else {
+            return context.clientOutput.appendHeaders(fields, stream: id, endsStream: endsStream)
+        }
+        var block = addsHead ? Self.responseHead : []
+        if setsTable { block.insert(Self.emptyTable, at: 0) }
+        // The first block of a successful response has no other fields, and needs no copy.
+        if !fields.isEmpty { block.append(fields) }
         context.clientOutput.appendHeaders(block.span, stream: id, endsStream: endsStream)
-        if block.capacity <= RepeatedCalls.maxBlockByteCount { context.block = block }
     }
 
     /// Closes a stream whose response is complete. The rest of its request is dropped (RFC 9113, section 8.1).

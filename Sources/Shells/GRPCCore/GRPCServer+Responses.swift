@@ -13,8 +13,7 @@ extension GRPCServer {
     /// Responds to a unary call with a message in two parts: a short prefix, and a body that exists in memory.
     package func respond(to call: CallID, prefix: RawSpan, body: Bytes) {
         guard let slot = admitResponse(to: call, byteCount: body.count, memoryByteCount: body.count) else { return }
-        unsafe append(Slices.copy(prefix), slot: slot)
-        unsafe append(Slices.copyOrLend(body), slot: slot)
+        append(prefix: prefix, body: body, slot: slot)
         startResponse(slot: slot, byteCount: prefix.byteCount + body.count)
     }
 
@@ -27,15 +26,6 @@ extension GRPCServer {
         unsafe append(Slices.copy(prefix), slot: slot)
         unsafe Slices.lend(body) { unsafe append($0, slot: slot) }
         startResponse(slot: slot, byteCount: prefix.byteCount + bytes.count)
-    }
-
-    /// Responds to a unary call with a message of exactly `byteCount` bytes, which `write` writes into the core's memory.
-    ///
-    /// `write` is not called if the call has ended.
-    package func respond(to call: CallID, byteCount: Int, _ write: (inout OutputRawSpan) -> Void) {
-        guard let slot = openSlot(call) else { return }
-        unsafe append(Slices.fill(byteCount: byteCount, write), slot: slot)
-        startResponse(slot: slot, byteCount: byteCount)
     }
 
     /// Ends any call with an error. The client receives the text unchanged.
@@ -72,26 +62,14 @@ extension GRPCServer {
 
     /// Sends a message on a stream. The next one may follow after `sendCompleted`.
     package func send(_ call: CallID, message: Bytes) {
-        guard let slot = sendableSlot(call) else { return }
-        unsafe append(Slices.copyOrLend(message), slot: slot)
-        startSend(slot: slot, byteCount: message.count)
+        send(call, prefix: RawSpan(), body: message)
     }
 
     /// Sends a message in two parts on a stream: a short prefix, and a body that exists in memory.
     package func send(_ call: CallID, prefix: RawSpan, body: Bytes) {
         guard let slot = sendableSlot(call) else { return }
-        unsafe append(Slices.copy(prefix), slot: slot)
-        unsafe append(Slices.copyOrLend(body), slot: slot)
+        append(prefix: prefix, body: body, slot: slot)
         startSend(slot: slot, byteCount: prefix.byteCount + body.count)
-    }
-
-    /// Sends a message of exactly `byteCount` bytes on a stream, which `write` writes into the core's memory.
-    ///
-    /// `write` is not called if the call has ended.
-    package func send(_ call: CallID, byteCount: Int, _ write: (inout OutputRawSpan) -> Void) {
-        guard let slot = sendableSlot(call) else { return }
-        unsafe append(Slices.fill(byteCount: byteCount, write), slot: slot)
-        startSend(slot: slot, byteCount: byteCount)
     }
 
     /// Ends a stream successfully, after the message in flight.
@@ -116,6 +94,15 @@ extension GRPCServer {
     @inline(__always)
     private func append(_ slice: grpc_slice, slot: Int) {
         unsafe martlet_call_append(slots[slot].storage, slice)
+    }
+
+    /// Appends a message: a short one as one copy, and a long one with a reference to its body.
+    private func append(prefix: RawSpan, body: Bytes, slot: Int) {
+        guard body.count >= Slices.lendingByteCount else {
+            return unsafe append(Slices.join(prefix, body.span.bytes), slot: slot)
+        }
+        unsafe append(Slices.copy(prefix), slot: slot)
+        unsafe append(Slices.lend(body), slot: slot)
     }
 
     /// Returns the slot of a stream, which must have no message in flight; nil if the stream has ended.

@@ -30,22 +30,21 @@ enum Slices {
         }
     }
 
+    /// Creates a slice with a copy of two parts.
+    static func join(_ first: RawSpan, _ second: RawSpan) -> grpc_slice {
+        var slice = unsafe grpc_slice_malloc(first.byteCount + second.byteCount)
+        unsafe withUnsafeMutablePointer(to: &slice) { slice in
+            let target = unsafe UnsafeMutableRawBufferPointer(mutating: UnsafeRawBufferPointer(slice: slice))
+            unsafe first.withUnsafeBytes { unsafe target.copyMemory(from: $0) }
+            let rest = unsafe UnsafeMutableRawBufferPointer(rebasing: target[first.byteCount...])
+            unsafe second.withUnsafeBytes { unsafe rest.copyMemory(from: $0) }
+        }
+        return unsafe slice
+    }
+
     /// Creates a slice with a copy of a short message, or with a reference to a long one.
     static func copyOrLend(_ bytes: Bytes) -> grpc_slice {
         unsafe bytes.count < lendingByteCount ? copy(bytes.span.bytes) : lend(bytes)
-    }
-
-    /// Creates a slice of exactly `byteCount` bytes, all of which `body` must write.
-    static func fill(byteCount: Int, _ body: (inout OutputRawSpan) -> Void) -> grpc_slice {
-        var slice = unsafe grpc_slice_malloc(byteCount)
-        unsafe withUnsafeMutablePointer(to: &slice) { slice in
-            let buffer = unsafe UnsafeMutableRawBufferPointer(start: martlet_slice_start(slice), count: byteCount)
-            var output = unsafe OutputRawSpan(buffer: buffer, initializedCount: 0)
-            body(&output)
-            let written = unsafe output.finalize(for: buffer)
-            assertAlways(written == byteCount, "\(written) of \(byteCount) bytes of a message were written")
-        }
-        return unsafe slice
     }
 
     /// Creates a slice for each part of a body. The body is retained until the core has released all of them.
@@ -88,7 +87,8 @@ enum Slices {
         init(_ bytes: Bytes) { self.bytes = bytes }
     }
 
-    private static func lend(_ bytes: Bytes) -> grpc_slice {
+    /// Creates a slice with a reference to the bytes.
+    static func lend(_ bytes: Bytes) -> grpc_slice {
         let lent = LentBytes(bytes)
         // The pointer stays valid outside the closure: the object owns the array, and nothing changes it until the core calls
         // back from any thread.
