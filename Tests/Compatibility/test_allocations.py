@@ -12,7 +12,7 @@ CALL_COUNT = 2000
 
 
 @pytest.mark.parametrize(("method", "fields", "limit"), [
-    ("KV/Range", {"serializable": True}, 22), ("KV/Range", {}, 27), ("KV/Put", {"value": bytes(256)}, 36)])
+    ("KV/Range", {"serializable": True}, 20), ("KV/Range", {}, 24), ("KV/Put", {"value": bytes(256)}, 32)])
 def test_allocations_per_call(method, fields, limit, tmp_path, monkeypatch):
     library, count = tmp_path / "count.so", tmp_path / "count"
     subprocess.run(["clang", "-shared", "-fPIC", "-o", library, os.path.join(os.path.dirname(__file__), "support", "count_allocations.c")], check=True)

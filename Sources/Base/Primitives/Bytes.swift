@@ -46,6 +46,12 @@ extension Array where Element == UInt8 {
 @inline(__always)
 package func compareBytes(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Int {
     let common = min(left.count, right.count)
+    // The first eight bytes decide between most revisions, without a call.
+    if common >= 8 {
+        let first = unsafe UInt64(bigEndian: left.loadUnaligned(as: UInt64.self))
+        let second = unsafe UInt64(bigEndian: right.loadUnaligned(as: UInt64.self))
+        if first != second { return first < second ? -1 : 1 }
+    }
     if common > 0, let leftBase = left.baseAddress, let rightBase = right.baseAddress {
         let order = unsafe memcmp(leftBase, rightBase, common)
         if order != 0 { return Int(order) }

@@ -217,7 +217,7 @@ struct LeaderMonitor {
     }
 
     mutating func remove(_ call: CallID) {
-        calls.remove(call)
+        if !calls.isEmpty { calls.remove(call) }
     }
 
     /// Time of the next call of `tick` that is necessary.

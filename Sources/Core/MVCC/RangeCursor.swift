@@ -90,6 +90,9 @@ package struct RangeCursor: ~Copyable, Sendable {
 
     var hasCreateFilter: Bool { request.minCreateRevision != 0 || request.maxCreateRevision != 0 }
 
+    /// Length in bytes of a record's tag and length, and of the usual fields after the last record.
+    private static let framingByteCount = 16
+
     /// Appends a stored record to the response, without its value if the request has `keys_only`.
     ///
     /// - Parameter keepsLease: True if a record without its value keeps its lease.
@@ -97,6 +100,8 @@ package struct RangeCursor: ~Copyable, Sendable {
     mutating func append(_ record: RawSpan, keepsLease: Bool) -> Bool {
         emittedCount += 1
         guard request.keysOnly else {
+            // Most responses have one record, and would otherwise grow three times.
+            if body.copied.isEmpty { body.copied.reserveCapacity(record.byteCount + Self.framingByteCount) }
             body.copied.appendField(2, contentByteCount: record.byteCount)
             body.copied.append(contentsOf: record)
             return true

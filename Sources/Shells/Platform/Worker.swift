@@ -39,8 +39,8 @@ package final class Worker<Job: Sendable>: @unchecked Sendable {
 
     private func serve(_ run: (Job, Bool) -> Void) {
         while let jobs = take() {
-            for (index, job) in jobs.enumerated() {
-                run(job, index == jobs.count - 1 && isIdle)
+            for index in 0..<jobs.count {
+                run(jobs[index], index == jobs.count - 1 && isIdle)
             }
         }
         monitor.withLock { hasEnded = true }
@@ -50,9 +50,10 @@ package final class Worker<Job: Sendable>: @unchecked Sendable {
     /// Waits for jobs and returns all of them; nil if the thread must stop.
     private func take() -> [Job]? {
         monitor.withLock {
-            while queue.isEmpty && !isStopping { monitor.wait() }
-            if queue.isEmpty { return nil }
-            defer { queue.removeAll(keepingCapacity: true) }
+            // This class is not specialized, and `isEmpty` would look up conformances at run time.
+            while queue.count == 0 && !isStopping { monitor.wait() }
+            if queue.count == 0 { return nil }
+            defer { queue = [] }
             return queue
         }
     }

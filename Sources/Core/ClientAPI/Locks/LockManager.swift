@@ -78,7 +78,7 @@ final class LockManager {
 
     /// Cancels a client's call, and deletes the key that waits for a lock or leadership.
     func cancel(_ caller: RequestToken) {
-        guard let token = tokens.removeValue(forKey: caller), let call = calls[token] else { return }
+        guard !tokens.isEmpty, let token = tokens.removeValue(forKey: caller), let call = calls[token] else { return }
         switch call.progress {
         case .acquiring(let acquisition):
             guard cancel(acquisition, token) else { return }
