@@ -221,7 +221,7 @@ let package = Package(
             ]),
         core(
             "Replica",
-            ["ClientAPI", "EtcdMessages", "MonitoringAPI", "Node", "PeerAPI", "Primitives", "Store"]),
+            ["ClientAPI", "EtcdMessages", "HTTPMessages", "MonitoringAPI", "Node", "PeerAPI", "Primitives", "Store"]),
 
         // Shells: threads, sockets, files, clocks
         shell("Platform", ["COpenSSL", "CPlatform", "Environment", "Primitives"]),
@@ -444,7 +444,7 @@ let package = Package(
             of: "Server",
             [
                 "ClientAPI", "Edge", "Environment", "EtcdClient", "EtcdMessages", "GRPCCore", "Membership", "Node",
-                "Platform", "Primitives", "Raft", "SimulatedPlatform", "WriteAheadLog",
+                "Platform", "Primitives", "Raft", "Replica", "SimulatedPlatform", "WriteAheadLog",
                 .product(name: "Logging", package: "swift-log"),
             ]),
         tests(
@@ -471,8 +471,8 @@ let package = Package(
             of: "PeerTransport",
             [
                 "AllocationCounting", "BoltStore", "Checksums", "Edge", "Environment", "EtcdMessages", "HTTP",
-                "HTTPMessages", "Membership", "Metrics", "Node", "PeerProtocol", "Platform", "Primitives", "RawSockets",
-                "SimulatedPlatform", "Store", .product(name: "NIOCore", package: "swift-nio"),
+                "HTTPMessages", "Membership", "Metrics", "Node", "PeerAPI", "PeerProtocol", "Platform", "Primitives",
+                "RawSockets", "SimulatedPlatform", "Store", .product(name: "NIOCore", package: "swift-nio"),
             ]),
         tests(of: "Gateway", ["RawSockets"]),
         tests(of: "EtcdClient", ["Edge", "EtcdMessages", "GRPCCore", "Primitives"]),

@@ -26,7 +26,7 @@ final class TestMember {
     }
 
     let replica: Replica
-    var node: Node { replica.node }
+    let node: Node
     var services: EtcdServices { replica.services }
     let disk = SimulatedDisk()
     let client: any TestClient
@@ -95,6 +95,7 @@ final class TestMember {
             client = GRPCClientChannel(ListenAddress(host: "127.0.0.1", port: port))
             services = EtcdServices(node: opened.node, transport: server, settings: serviceSettings)
         }
+        node = opened.node
         replica = Replica(
             node: opened.node, services: services,
             monitoring: MonitoringAPI(member: opened.node, scrape: { _ in { [] } }))
@@ -284,7 +285,8 @@ extension TestMember: ReplicaEnvironment {
         { [releases] in releases.results.withLock { $0.append(result) } }
     }
     func replicaIsReady() { isReady = true }
-    func replicaStopped(_ error: NodeError) { Issue.record("the member stopped: \(error)") }
+    func drainClients() {}
+    func replicaStopped(_ error: NodeError?) { Issue.record("the member stopped: \(String(describing: error))") }
     func report(_ event: NodeEvent) {}
 
     // This is the only member of its cluster.

@@ -117,10 +117,10 @@ final class FuzzCluster {
                 member.node.peerRequests.completed(request.number, .failure(.unreachable("no connection")))
                 continue
             }
-            receiver.replica.peerAPI.handle(
-                HTTPCall(request.kind.httpRequest(clusterID: member.node.clusterID)) { [responses] in
-                    responses.put((index, request, $0()))
-                })
+            let call = HTTPCall(request.kind.httpRequest(clusterID: member.node.clusterID)) { [responses] in
+                responses.put((index, request, $0()))
+            }
+            receiver.replica.handle(.peer(.call(call)))
         }
         let responses = responses.take()
         for (index, request, response) in responses where !members[index].isRemoved {

@@ -29,10 +29,11 @@ final class FuzzMember: ReplicaEnvironment {
     private let results = Inbox<JobResult>()
     private var entropy = SeededEntropy(seed: 1)
 
-    var node: Node { replica.node }
+    let node: Node
 
     init(_ settings: NodeSettings, _ services: EtcdServicesSettings, _ traffic: Traffic) throws(NodeError) {
         let opened = try Node.open(disk: disk, settings: settings, monotonicNanoseconds: 0, unixNanoseconds: 1 << 60)
+        node = opened.node
         writer = opened.writer
         transport = FuzzTransport(traffic)
         gateway = GatewayHost(base: transport, traffic)
@@ -41,7 +42,7 @@ final class FuzzMember: ReplicaEnvironment {
             services: EtcdServices(
                 node: opened.node, transport: gateway.transport, certificates: transport, settings: services),
             monitoring: MonitoringAPI(member: opened.node, scrape: { _ in { [] } }))
-        node.start()
+        replica.start()
     }
 
     func close() {
@@ -57,7 +58,7 @@ final class FuzzMember: ReplicaEnvironment {
         let hasCalls = [transport.deliver(to: replica.services), gateway.deliver(to: replica.services)].contains(true)
         replica.step(in: self)
         let completed = isStalled ? [] : results.take()
-        for result in completed { node.complete(result) }
+        for result in completed { replica.handle(.completed(result)) }
         // The step may have sent responses, which the clients receive in the next turn.
         return hasCalls || !completed.isEmpty || !isRemoved && replica.nanosecondsToNextWork(max: 1) == 0
             || transport.deliver(to: replica.services) || gateway.deliver(to: replica.services)
@@ -88,9 +89,10 @@ final class FuzzMember: ReplicaEnvironment {
     func connect(to peers: [Peer]) {}
     func report(_ event: NodeEvent) {}
     func replicaIsReady() { isReady = true }
+    func drainClients() { replica.handle(.clientsDrained) }
 
-    func replicaStopped(_ error: NodeError) {
-        guard case .removed = error else { unreachable("no call stops a member: \(error)") }
+    func replicaStopped(_ error: NodeError?) {
+        guard case .removed? = error else { unreachable("no call stops a member: \(String(describing: error))") }
         isRemoved = true
     }
 }

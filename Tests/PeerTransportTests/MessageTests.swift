@@ -4,6 +4,7 @@ import Glibc
 import Metrics
 import NIOCore
 import Node
+import PeerAPI
 import Primitives
 import RawSockets
 import Testing

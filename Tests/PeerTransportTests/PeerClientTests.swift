@@ -2,6 +2,7 @@ import EtcdMessages
 import HTTPMessages
 import Metrics
 import Node
+import PeerAPI
 import PeerProtocol
 import Primitives
 import RawSockets

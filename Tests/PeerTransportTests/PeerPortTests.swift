@@ -3,6 +3,7 @@ import HTTP
 import HTTPMessages
 import Membership
 import Node
+import PeerAPI
 import PeerProtocol
 import Platform
 import Primitives

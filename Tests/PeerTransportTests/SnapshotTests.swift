@@ -2,6 +2,7 @@ import Checksums
 import Environment
 import EtcdMessages
 import Node
+import PeerAPI
 import PeerProtocol
 import Primitives
 import RawSockets

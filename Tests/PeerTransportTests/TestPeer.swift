@@ -6,6 +6,7 @@ import Glibc
 import HTTPMessages
 import NIOCore
 import Node
+import PeerAPI
 import PeerProtocol
 import Platform
 import Primitives

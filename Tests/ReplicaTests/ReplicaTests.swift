@@ -19,22 +19,29 @@ import WriteAheadLog
         let disk = SimulatedDisk()
         let writer: WALWriter
         let replica: Replica
+        let node: Node
         var results: [JobResult] = []
+        /// True if commits to the backend never end.
+        var isStoreHung = false
         var isReady = false
-        var stopError: NodeError?
+        var drainCount = 0
+        /// The arguments of `replicaStopped`.
+        var stops: [NodeError?] = []
 
         init(_ transport: NoCalls) throws {
             let opened = try Node.open(
                 disk: disk, settings: NodeSettings(dataDirectory: "/data"), monotonicNanoseconds: 0, unixNanoseconds: 0)
+            node = opened.node
             writer = opened.writer
             let services = EtcdServices(node: opened.node, transport: transport, settings: EtcdServicesSettings())
             let monitoring = MonitoringAPI(member: opened.node, scrape: { _ in { [] } })
             replica = Replica(node: opened.node, services: services, monitoring: monitoring)
-            replica.node.start()
+            replica.start()
         }
 
         func run(_ job: LogJob) { results.append(job.run(disk: disk, writer: writer)) }
         func run(_ job: CommitJob) {
+            guard !isStoreHung else { return }
             var job = job
             results.append(job.run())
         }
@@ -51,22 +58,38 @@ import WriteAheadLog
         func connect(to peers: [Peer]) {}
         func report(_ event: NodeEvent) {}
         func replicaIsReady() { isReady = true }
-        func replicaStopped(_ error: NodeError) { stopError = error }
+        func drainClients() { drainCount += 1 }
+        func replicaStopped(_ error: NodeError?) { stops.append(error) }
+
+        func handle(_ input: ReplicaInput) {
+            replica.handle(input)
+            settle()
+        }
+
+        /// Sleeps as the server's loop does until the member has stopped, and returns the time that has passed.
+        func nanosecondsUntilStop() -> UInt64 {
+            let start = replica.now
+            for _ in 0..<1000 where stops.isEmpty {
+                replica.tick(now: replica.now + replica.nanosecondsToNextWork(max: 60_000_000_000))
+                settle()
+            }
+            #expect(stops.count == 1)
+            return replica.now - start
+        }
 
         func settle() {
             repeat {
                 let completed = results
                 results = []
-                for result in completed { replica.node.complete(result) }
+                for result in completed { replica.handle(.completed(result)) }
                 replica.step(in: self)
             } while !results.isEmpty
         }
 
         /// Returns the response to an HTTP request after all work that it causes.
-        func response(to request: HTTPRequest, _ handle: (HTTPCall) -> Void) -> HTTPResponse? {
+        func response(to request: HTTPRequest, _ input: (HTTPCall) -> ReplicaInput) -> HTTPResponse? {
             let response = Response()
-            handle(HTTPCall(request) { response.value = $0() })
-            settle()
+            handle(input(HTTPCall(request) { response.value = $0() }))
             return response.value
         }
     }
@@ -96,12 +119,11 @@ import WriteAheadLog
         let environment = try TestEnvironment(transport)
         environment.settle()
         #expect(environment.isReady)
-        let replica = environment.replica
-        let health = environment.response(to: HTTPRequest(method: "GET", path: "/readyz"), replica.monitoring.handle)
+        let health = environment.response(to: HTTPRequest(method: "GET", path: "/readyz")) { .monitoring($0) }
         #expect(health?.status == 200)
         let hash = environment.response(
-            to: HTTPRequest(method: "GET", path: "/members/hashkv", body: Bytes(text: #"{"revision":0}"#)),
-            replica.peerAPI.handle)
+            to: HTTPRequest(method: "GET", path: "/members/hashkv", body: Bytes(text: #"{"revision":0}"#))
+        ) { .peer(.call($0)) }
         #expect(hash?.status == 200 && hash?.body.isEmpty == false)
     }
 
@@ -123,9 +145,50 @@ import WriteAheadLog
         let transport = NoCalls()
         let environment = try TestEnvironment(transport)
         environment.settle()
-        environment.replica.node.complete(.failed(.inconsistent("for this test")))
-        environment.settle()
-        #expect(environment.stopError != nil && environment.replica.node.isStopped)
+        environment.handle(.completed(.failed(.inconsistent("for this test"))))
+        #expect(environment.drainCount == 1 && environment.stops.count == 1 && environment.stops[0] != nil)
         #expect(environment.replica.nanosecondsToNextWork(max: 1_000_000_000) == 0, "the process ends without a wait")
+    }
+
+    // MARK: Shutdown
+
+    @Test func aShutdownWaitsForClientsAndCommitsTheAppliedEntries() throws {
+        let environment = try TestEnvironment(NoCalls())
+        environment.settle()
+        let store = environment.node.store
+        #expect(store.committedIndex < store.appliedIndex)
+        environment.handle(.shutdownRequested)
+        environment.handle(.shutdownRequested)
+        #expect(environment.drainCount == 1 && environment.stops.isEmpty)
+        environment.handle(.clientsDrained)
+        #expect(environment.stops.count == 1 && environment.stops[0] == nil)
+        #expect(store.committedIndex == store.appliedIndex)
+    }
+
+    @Test(arguments: [(false, 5), (true, 10)] as [(Bool, UInt64)])
+    func clientsAndTheDiskEachDelayAShutdownByFiveSeconds(isStoreHung: Bool, seconds: UInt64) throws {
+        let environment = try TestEnvironment(NoCalls())
+        environment.isStoreHung = isStoreHung
+        environment.settle()
+        environment.handle(.shutdownRequested)
+        #expect(environment.nanosecondsUntilStop() == seconds * 1_000_000_000)
+    }
+
+    @Test func aMemberThatShutsDownDoesNotBecomeReady() throws {
+        let environment = try TestEnvironment(NoCalls())
+        environment.handle(.shutdownRequested)
+        #expect(!environment.isReady && environment.drainCount == 1)
+    }
+
+    @Test func aRemovedMemberSleepsWhileItWaitsForClients() throws {
+        let environment = try TestEnvironment(NoCalls())
+        environment.settle()
+        environment.handle(.peer(.removed))
+        #expect(environment.drainCount == 1)
+        #expect(environment.nanosecondsUntilStop() == 5_000_000_000)
+        guard case .removed?? = environment.stops.first else {
+            Issue.record("stopped with \(environment.stops)")
+            return
+        }
     }
 }

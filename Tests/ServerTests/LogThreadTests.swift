@@ -4,6 +4,7 @@ import Glibc
 import Logging
 import Primitives
 import Raft
+import Replica
 import SimulatedPlatform
 import Testing
 import WriteAheadLog
@@ -35,7 +36,7 @@ import WriteAheadLog
     }
 
     private func syncedIndexes(_ events: [LoopEvent]) -> [UInt64] {
-        events.compactMap { if case .completed(.logWritten(let index, _)) = $0 { index.rawValue } else { nil } }
+        events.compactMap { if case .input(.completed(.logWritten(let index, _))) = $0 { index.rawValue } else { nil } }
     }
 
     @Test func aFullDiskIsIgnoredWhileTheSegmentHasSpace() throws {
@@ -46,6 +47,6 @@ import WriteAheadLog
     @Test func aFailedWriteIsReportedAndEndsAllWrites() throws {
         let events = try events(.fail(.inputOutput), atNext: .write)
         #expect(syncedIndexes(events).isEmpty && events.count == 3)
-        #expect(events.allSatisfy { if case .completed(.failed) = $0 { true } else { false } })
+        #expect(events.allSatisfy { if case .input(.completed(.failed)) = $0 { true } else { false } })
     }
 }

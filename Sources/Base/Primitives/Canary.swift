@@ -139,6 +139,17 @@
     /// The shell sends a backend file that is older than the snapshot it belongs to (rule 11).
     case snapshotsOutdated
 
+    // MARK: Shutdown
+
+    /// A leader ends without transferring its leadership, so the cluster needs an election.
+    case shutdownKeepsLeadership
+    /// Watches stay open during a shutdown, so their clients do not move to another member.
+    case shutdownKeepsStreams
+    /// A member ends before its applied entries are committed to the backend.
+    case shutdownSkipsCommit
+    /// A member waits for its last commit without a deadline.
+    case shutdownWaitsForDisk
+
     #if Simulation
     /// The enabled canary, if any.
     // Safe because the simulation has a single thread. Exclusivity checks are off because this is read after every

@@ -161,6 +161,12 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case snapshotFileUnrecorded
     /// A restart removed incomplete snapshot files left by a crash.
     case snapshotLeftoversRemoved
+    /// A leader continued its shutdown although no other member had taken over.
+    case shutdownTransferTimedOut
+    /// A shutdown continued although calls were still in progress.
+    case shutdownDrainTimedOut
+    /// A shutdown ended before the last commit to the backend.
+    case shutdownCommitTimedOut
 }
 
 /// Records that a rare branch was executed. In builds without the trait `Simulation`, this compiles to nothing.

@@ -250,7 +250,7 @@ package final class Node {
     /// Returns the time in nanoseconds until `takeEffects` has work again, if no event arrives before. The shell may
     /// sleep that long.
     package func nanosecondsToNextWork(max longest: UInt64) -> UInt64 {
-        // After a stop, the caller must end the process without a wait.
+        // After a stop, the deadlines of the components remain in the past.
         if !state.effects.isEmpty || isStopped { return 0 }
         nextDeadline = components.reduce(.max) { min($0, $1.nextDeadline) }
         return nextDeadline <= state.now ? 0 : min(longest, nextDeadline - state.now)

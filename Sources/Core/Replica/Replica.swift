@@ -1,31 +1,57 @@
 package import ClientAPI
 internal import EtcdMessages
+package import HTTPMessages
 package import MonitoringAPI
 package import Node
 package import PeerAPI
 internal import Primitives
 
+/// An event for a member, other than the passage of time and the calls of clients.
+package enum ReplicaInput: Sendable {
+    /// A job was completed.
+    case completed(JobResult)
+    case peer(PeerEvent)
+    /// An operator requests health, metrics or the version.
+    case monitoring(HTTPCall)
+    /// A shutdown request (SIGTERM or SIGINT).
+    case shutdownRequested
+    /// No call and no connection of a client is left after `ReplicaEnvironment.drainClients`.
+    case clientsDrained
+}
+
 /// A member with all its services. The server, the simulator and tests run the same code in different environments.
 ///
 /// ```
-///  clients    CallTransport ──> EtcdServices ──┐
-///  operators  HTTPCall ───────> MonitoringAPI ─┼─> Node ──> ReplicaEnvironment
-///  members    HTTPCall ───────> PeerAPI ───────┘     jobs, messages, events
+///  CallTransport ──> EtcdServices ──┐
+///  ReplicaInput ───> MonitoringAPI ─┼─> Node ──> ReplicaEnvironment
+///                    PeerAPI ───────┤     jobs, messages, events
+///                    Shutdown ──────┘
 /// ```
-/// Each round of its thread consists of `step`, a wait of at most `nanosecondsToNextWork`, `tick`, and the events that
-/// ended the wait.
+/// Each round of its thread consists of `step`, a wait of at most `nanosecondsToNextWork`, `tick`, and `handle` for the
+/// events that ended the wait.
 package final class Replica {
-    package let node: Node
+    /// The handler of the clients' calls.
     package let services: EtcdServices
-    package let monitoring: MonitoringAPI
-    package let peerAPI: PeerAPI
+    private let node: Node
+    private let monitoring: MonitoringAPI
+    private let peerAPI: PeerAPI
+    private let shutdown: Shutdown
 
     package init(node: Node, services: EtcdServices, monitoring: MonitoringAPI) {
         self.node = node
         self.services = services
         self.monitoring = monitoring
         peerAPI = PeerAPI(member: node)
+        shutdown = Shutdown(node: node)
     }
+
+    // MARK: Input
+
+    /// Starts the member. The next `step` executes its first effects.
+    package func start() { node.start() }
+
+    /// Time of the last `tick`, in nanoseconds of the monotonic clock.
+    package var now: UInt64 { node.now }
 
     /// Advances the time. Must be called after each wait, before the events that ended it.
     package func tick(now: UInt64) {
@@ -33,15 +59,50 @@ package final class Replica {
         services.tick()
     }
 
+    /// Sets the wall clock, which may jump, in nanoseconds since 1970. `tick` advances it.
+    package func setUnixTime(nanoseconds: Int64) { node.setUnixTime(nanoseconds: nanoseconds) }
+
+    /// Handles an event. The next `step` executes its effects.
+    package func handle(_ input: ReplicaInput) {
+        switch input {
+        case .completed(let result): node.complete(result)
+        case .peer(let event): handle(event)
+        case .monitoring(let call): monitoring.handle(call)
+        case .shutdownRequested: shutdown.request()
+        case .clientsDrained: shutdown.clientsDrained()
+        }
+    }
+
+    private func handle(_ event: PeerEvent) {
+        switch event {
+        case .messages(let messages, _): for message in messages { node.receive(message) }
+        case .unreachable(let id): node.peers.unreachable(id)
+        case .connected(let id): node.peers.connected(id)
+        case .disconnected(let id): node.peers.disconnected(id)
+        case .responded(let number, let result): node.peerRequests.completed(number, result)
+        case .call(let call): peerAPI.handle(call)
+        case .removed: node.peers.reportedRemoval()
+        case .snapshotReceived(let message, let path): node.snapshotInstaller.received(message, databasePath: path)
+        case .snapshotSent(let token, let id, let succeeded):
+            node.peerSnapshots.sent(token, to: id, succeeded: succeeded)
+        }
+    }
+
+    // MARK: Effects
+
     /// Returns the time in nanoseconds until `step` has work again, if no event arrives before.
     package func nanosecondsToNextWork(max longest: UInt64) -> UInt64 {
-        let deadline = services.nextDeadline
-        return node.nanosecondsToNextWork(max: deadline > node.now ? min(longest, deadline - node.now) : 0)
+        let deadline = min(services.nextDeadline, shutdown.nextDeadline)
+        let nanoseconds = deadline > node.now ? min(longest, deadline - node.now) : 0
+        return shutdown.error == nil ? node.nanosecondsToNextWork(max: nanoseconds) : nanoseconds
     }
 
     /// Does all work that is possible now: sends responses, and passes jobs and messages to the environment.
     package func step(in environment: any ReplicaEnvironment) {
-        for effect in node.takeEffects() { execute(effect, in: environment) }
+        repeat {
+            if shutdown.endsStreams { services.endStreams() }
+            for effect in node.takeEffects() { execute(effect, in: environment) }
+        } while shutdown.advance(in: environment)
     }
 
     private func execute(_ effect: NodeEffect, in environment: any ReplicaEnvironment) {
@@ -64,8 +125,8 @@ package final class Replica {
         case .snapshotOpened(let token, let snapshot): services.snapshotOpened(token, snapshot)
         case .snapshotChunk(let token, let result): services.snapshotRead(token, result)
         case .event(let event): environment.report(event)
-        case .ready: environment.replicaIsReady()
-        case .stop(let error): environment.replicaStopped(error)
+        case .ready: if !shutdown.hasBegun { environment.replicaIsReady() }
+        case .stop(let error): shutdown.nodeStopped(error)
         }
     }
 

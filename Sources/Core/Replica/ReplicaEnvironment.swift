@@ -6,7 +6,7 @@ package import Store
 /// The threads, disks and network of a member: real ones in the server, simulated ones in tests.
 ///
 /// A member calls these functions on its own thread, and never waits. The environment runs each kind of job on a thread
-/// of its own, in the order of the calls, and passes the results to `Node.complete` on the member's thread.
+/// of its own, in the order of the calls, and passes the results to `Replica.handle` on the member's thread.
 package protocol ReplicaEnvironment: AnyObject {
     /// Writes to the log, and syncs it.
     func run(_ job: LogJob)
@@ -20,15 +20,15 @@ package protocol ReplicaEnvironment: AnyObject {
     func run(_ job: PasswordJob)
     /// Installs a snapshot from the leader, or releases large resources.
     func run(_ job: InstallJob)
-    /// Returns a function for any thread that schedules a result for `Node.complete`.
+    /// Returns a function for any thread that schedules a result for `Replica.handle`.
     func completion(_ result: JobResult) -> @Sendable () -> Void
 
     /// Sends messages to other members, in this order for each member. Messages that cannot be sent are dropped, and
-    /// reported with `Peers.unreachable`.
+    /// reported with `PeerEvent.unreachable`.
     func send(_ messages: [RaftMessage])
-    /// Sends a snapshot to a member: the message, then the file. Result: `PeerSnapshots.sent`.
+    /// Sends a snapshot to a member: the message, then the file. Result: `PeerEvent.snapshotSent`.
     func sendSnapshot(_ snapshot: StoreSnapshot, _ message: RaftMessage, to member: MemberID, _ token: RequestToken)
-    /// Sends a request to another member. Result: `PeerRequests.completed`.
+    /// Sends a request to another member. Result: `PeerEvent.responded`.
     func send(_ request: PeerRequest)
     /// Replaces the list of all other members. Connections to members that are not in it are closed after their pending
     /// messages are sent.
@@ -38,6 +38,10 @@ package protocol ReplicaEnvironment: AnyObject {
     func report(_ event: NodeEvent)
     /// Starts to serve clients.
     func replicaIsReady()
-    /// Ends the process. The member has stopped, and sends no further responses (ordering rule 5).
-    func replicaStopped(_ error: NodeError)
+    /// Stops accepting connections and calls of clients. Result: `ReplicaInput.clientsDrained`.
+    func drainClients()
+    /// Cancels the remaining calls, and ends the process. Follows `drainClients`.
+    ///
+    /// - Parameter error: Nil after a requested shutdown. Otherwise the member sends no further responses (ordering rule 5).
+    func replicaStopped(_ error: NodeError?)
 }

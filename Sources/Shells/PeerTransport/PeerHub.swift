@@ -3,6 +3,7 @@ internal import EtcdMessages
 internal import HTTP
 internal import NIOCore
 internal import Node
+internal import PeerAPI
 internal import PeerProtocol
 internal import Platform
 internal import Primitives

@@ -1,4 +1,5 @@
 internal import EtcdMessages
+internal import PeerAPI
 internal import PeerProtocol
 internal import Primitives
 

@@ -3,6 +3,7 @@ internal import EtcdMessages
 internal import HTTP
 internal import HTTPMessages
 internal import NIOCore
+internal import PeerAPI
 internal import PeerProtocol
 internal import Primitives
 

@@ -4,6 +4,7 @@ internal import HTTP
 internal import HTTPMessages
 internal import NIOCore
 package import Node
+package import PeerAPI
 package import PeerProtocol
 internal import Platform
 package import Primitives

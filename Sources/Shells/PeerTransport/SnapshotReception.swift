@@ -5,6 +5,7 @@ internal import HTTPMessages
 internal import Metrics
 internal import NIOCore
 internal import Node
+internal import PeerAPI
 internal import PeerProtocol
 internal import Platform
 internal import Primitives

@@ -6,6 +6,7 @@ internal import Metrics
 internal import NIOCore
 internal import NIOHTTP1
 internal import Node
+internal import PeerAPI
 internal import PeerProtocol
 internal import Platform
 internal import Primitives

@@ -2,6 +2,7 @@ internal import Backups
 internal import Environment
 internal import Node
 internal import Platform
+internal import Replica
 internal import Synchronization
 
 /// The thread that writes backups, and runs the command that receives them.

@@ -1,6 +1,7 @@
 internal import HTTP
 internal import HTTPMessages
 internal import MonitoringAPI
+internal import Replica
 
 extension HTTPPort {
     /// Maximum number of waiting requests for the metrics, each of which takes a few milliseconds.

@@ -3,6 +3,7 @@ internal import Logging
 internal import Node
 internal import Platform
 internal import Primitives
+internal import Replica
 internal import WriteAheadLog
 
 /// The thread that owns the write-ahead log: it writes and syncs batches, and saves snapshots.

@@ -1,18 +1,9 @@
-internal import HTTPMessages
 internal import JSONGateway
-internal import Node
-internal import PeerTransport
+internal import Replica
 
 /// An event that another thread reports to the loop.
 enum LoopEvent: Sendable {
-    /// A job of the member was completed.
-    case completed(JobResult)
-    /// A request to the monitoring API.
-    case monitoring(HTTPCall)
+    case input(ReplicaInput)
     /// An event of the JSON gateway.
     case gateway(GatewayEvent)
-    /// An event from the other members.
-    case peer(PeerEvent)
-    /// A shutdown was requested.
-    case shutdown
 }

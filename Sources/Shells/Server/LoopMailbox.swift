@@ -1,3 +1,4 @@
+internal import Replica
 internal import Synchronization
 
 /// A queue of events from other threads for the loop. Adding an event wakes the loop.
@@ -8,6 +9,8 @@ final class LoopMailbox: Sendable {
     init(wake: @escaping @Sendable () -> Void) {
         self.wake = wake
     }
+
+    func put(_ input: ReplicaInput) { put(.input(input)) }
 
     func put(_ event: LoopEvent) {
         let isFirst = events.withLock { events in

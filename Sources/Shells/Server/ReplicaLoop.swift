@@ -25,9 +25,15 @@ internal import WriteAheadLog
 ///
 /// While it waits, the front ends pass calls to the member: on this thread if there is only one.
 final class ReplicaLoop {
-    let replica: Replica
-    let peers: PeerTransport
-    var node: Node { replica.node }
+    /// The state of the clients' connections during a shutdown.
+    private enum Drain {
+        case notRequested, requested, inProgress, complete
+    }
+
+    private let replica: Replica
+    private let peers: PeerTransport
+    /// Only read, for the log. All input passes through `replica`.
+    private let node: Node
     private let frontEnds: any FrontEnds
     private let gateway: GatewayTransport
     private var gatewayEvents = GatewayQueue()
@@ -51,12 +57,9 @@ final class ReplicaLoop {
     private var nextPasswordThread = 0
     private let backupThread: BackupThread?
     private let installThread: Worker<InstallJob>
-    /// The reason for an unexpected stop; nil if there is none.
-    private var failure: String?
-    private var isTerminating = false
-    /// True if this member was removed from the cluster.
-    private var isRemoved = false
-    private var isStopping: Bool { isTerminating || isRemoved || failure != nil }
+    private var drain = Drain.notRequested
+    /// Nil until the member has stopped.
+    private var outcome: Result<Void, NodeError>?
     private var compactionLog: CompactionLog
     private var clusterLog: ClusterLog
     private var saturationLog: SaturationLog
@@ -67,11 +70,9 @@ final class ReplicaLoop {
     private static let certificateCheckNanoseconds: UInt64 = 3_600_000_000_000
 
     /// Maximum time that the loop sleeps without events.
-    private var maxSleepNanoseconds: UInt64 = 60_000_000_000
-    /// The same during a shutdown. The end of connections does not wake the loop.
-    private static let maxShutdownSleepNanoseconds: UInt64 = 10_000_000
-    /// Time in nanoseconds for calls in progress to finish after a shutdown request, and again for the last writes.
-    private static let drainTimeout: UInt64 = 5_000_000_000
+    private static let maxSleepNanoseconds: UInt64 = 60_000_000_000
+    /// The same while clients are drained. The end of connections does not wake the loop.
+    private static let maxDrainSleepNanoseconds: UInt64 = 10_000_000
 
     init(
         node: Node, peers: PeerTransport, writer: WALWriter, disk: any Disk, frontEnds: any FrontEnds, http: HTTPServer,
@@ -80,6 +81,7 @@ final class ReplicaLoop {
         whenReady: @escaping () -> Void
     ) {
         let servers = frontEnds.servers
+        self.node = node
         self.peers = peers
         self.frontEnds = frontEnds
         self.acceptor = acceptor
@@ -137,13 +139,15 @@ final class ReplicaLoop {
     ///
     /// - Returns: The failure, if there was one. It is also logged.
     func run() -> Result<Void, ServerError> {
-        node.start()
+        replica.start()
         frontEnds.start(replica, in: self)
-        while !isStopping { turn() }
-        maxSleepNanoseconds = Self.maxShutdownSleepNanoseconds
-        while node.leadership.isTransferring && failure == nil { turn() }
-        acceptor.close()
-        drain()
+        while true {
+            replica.step(in: self)
+            if drain == .requested { beginDrain() }
+            guard outcome == nil else { break }
+            wait()
+        }
+        frontEnds.stop(replica)
         logThread.stop()
         storeThread.stop()
         readThread.stop()
@@ -151,29 +155,34 @@ final class ReplicaLoop {
         for thread in passwordThreads { thread.stop() }
         backupThread?.stop()
         installThread.stop()
-        if let failure {
-            logger.critical("the member had to stop", metadata: ["error": "\(failure)"])
-            return .failure(.failed(failure))
-        }
-        if isRemoved {
+        switch outcome {
+        case nil, .success: break
+        case .failure(.removed):
             // As in etcd, this is no failure, so that a supervisor does not restart the member.
             logger.warning("server error", metadata: ["error": "\(NodeError.removed)"])
             logger.warning("data-dir used by this member must be removed")
+        case .failure(let error):
+            logger.critical("the member had to stop", metadata: ["error": "\(error)"])
+            return .failure(.failed("\(error)"))
         }
         logger.info("stopped")
         return .success(())
     }
 
-    /// Runs one iteration: executes pending work, then waits for calls and events.
-    private func turn() {
-        replica.step(in: self)
-        let sleepNanoseconds = gatewayEvents.isEmpty ? replica.nanosecondsToNextWork(max: maxSleepNanoseconds) : 0
+    /// Waits for calls and events, and passes them to the member.
+    private func wait() {
+        let longest = drain == .inProgress ? Self.maxDrainSleepNanoseconds : Self.maxSleepNanoseconds
+        let sleepNanoseconds = gatewayEvents.isEmpty ? replica.nanosecondsToNextWork(max: longest) : 0
         frontEnds.wait(replica, timeoutNanoseconds: sleepNanoseconds)
         for event in mailbox.takeAll() { deliver(event) }
         if !gatewayEvents.isEmpty { deliverGatewayEvents() }
         let now = clock.monotonicNanoseconds()
         replica.tick(now: now)
-        node.setUnixTime(nanoseconds: clock.unixNanoseconds())
+        replica.setUnixTime(nanoseconds: clock.unixNanoseconds())
+        if drain == .inProgress, frontEnds.isDrained, http.isDrained {
+            drain = .complete
+            replica.handle(.clientsDrained)
+        }
         compactionLog.update(node)
         clusterLog.update(node)
         saturationLog.update(now: now, idleNanoseconds: frontEnds.poller.idleNanoseconds)
@@ -186,55 +195,19 @@ final class ReplicaLoop {
         startThread(name: "certificates") { certificates.logExpirations(unixSeconds: time, logger) }
     }
 
-    /// Lets calls in progress finish while the node keeps working, and commits all changes to the backend. After the
-    /// timeout, it cancels the remaining calls. Uncommitted changes remain in the log.
-    private func drain() {
-        replica.services.endStreams()
+    private func beginDrain() {
+        drain = .inProgress
+        acceptor.close()
         frontEnds.beginDrain()
         http.beginDrain()
-        defer { frontEnds.stop(replica) }
-        turn {
-            // Streams that were on their way can still arrive.
-            replica.services.endStreams()
-            return frontEnds.isDrained && http.isDrained
-        }
-        // A stopped node cannot process calls or commit.
-        if node.isStopped { return }
-        let freezeCount = node.backend.freeze()
-        node.indexCheckpoints.begin()
-        node.backups?.finish()
-        turn {
-            node.backend.isCommitted(freezeCount: freezeCount) && !node.indexCheckpoints.isWaiting
-                && node.backups?.isFinished != false
-        }
-    }
-
-    /// Runs iterations until a step of the shutdown is done or has timed out.
-    private func turn(until isDone: () -> Bool) {
-        let end = clock.monotonicNanoseconds() + Self.drainTimeout
-        while !isDone(), failure == nil, clock.monotonicNanoseconds() < end { turn() }
-    }
-
-    /// Starts accepting clients' connections.
-    private func serveClients() {
-        acceptor.start()
-        logger.info("ready to serve client requests")
-        for listener in clientListeners {
-            let manner = listener.url.isSecure ? "securely" : "insecurely; this is strongly discouraged!"
-            logger.info("serving client traffic \(manner)", metadata: listener.logFields)
-        }
-        whenReady()
     }
 
     private func deliver(_ event: LoopEvent) {
         switch event {
-        case .completed(let result): node.complete(result)
-        case .monitoring(let call): replica.monitoring.handle(call)
+        case .input(let input):
+            replica.handle(input)
+            if case .peer(.messages(_, let byteCount)) = input { peers.processed(byteCount: byteCount) }
         case .gateway(let event): gatewayEvents.append(event)
-        case .peer(let event): deliver(event)
-        case .shutdown:
-            isTerminating = true
-            node.leadership.transferBeforeShutdown()
         }
     }
 
@@ -243,23 +216,6 @@ final class ReplicaLoop {
         while let event = gatewayEvents.next() {
             gateway.deliver(event, to: replica.services)
             if clock.monotonicNanoseconds() >= end { break }
-        }
-    }
-
-    private func deliver(_ event: PeerEvent) {
-        switch event {
-        case .messages(let messages, let byteCount):
-            for message in messages { node.receive(message) }
-            peers.processed(byteCount: byteCount)
-        case .unreachable(let id): node.peers.unreachable(id)
-        case .connected(let id): node.peers.connected(id)
-        case .disconnected(let id): node.peers.disconnected(id)
-        case .responded(let number, let result): node.peerRequests.completed(number, result)
-        case .call(let call): replica.peerAPI.handle(call)
-        case .removed: node.peers.reportedRemoval()
-        case .snapshotReceived(let message, let path): node.snapshotInstaller.received(message, databasePath: path)
-        case .snapshotSent(let token, let id, let succeeded):
-            node.peerSnapshots.sent(token, to: id, succeeded: succeeded)
         }
     }
 }
@@ -296,12 +252,21 @@ extension ReplicaLoop: ReplicaEnvironment {
 
     func report(_ event: NodeEvent) { eventLog.write(event, of: node, replica.services) }
 
-    /// A member can become ready during its shutdown, when the acceptor is already closed.
     func replicaIsReady() {
-        if !isStopping { serveClients() }
+        acceptor.start()
+        logger.info("ready to serve client requests")
+        for listener in clientListeners {
+            let manner = listener.url.isSecure ? "securely" : "insecurely; this is strongly discouraged!"
+            logger.info("serving client traffic \(manner)", metadata: listener.logFields)
+        }
+        whenReady()
     }
 
-    func replicaStopped(_ error: NodeError) {
-        if case .removed = error { isRemoved = true } else { failure = "\(error)" }
+    /// Leaves the work to the loop's thread, because this can run on that of a front end.
+    func drainClients() {
+        drain = .requested
+        frontEnds.poller.wake()
     }
+
+    func replicaStopped(_ error: NodeError?) { outcome = error.map { .failure($0) } ?? .success(()) }
 }

@@ -17,6 +17,7 @@ internal import PeerTransport
 internal import Platform
 internal import Primitives
 internal import Raft
+internal import Replica
 internal import Synchronization
 
 /// Starts the parts of a member in order, and closes them in reverse order.
@@ -104,7 +105,7 @@ extension Server {
     private func receiveShutdownRequests(_ mailbox: LoopMailbox) {
         state.withLock { state in
             state.mailbox = mailbox
-            if state.isShutdownRequested { mailbox.put(.shutdown) }
+            if state.isShutdownRequested { mailbox.put(.shutdownRequested) }
         }
     }
 

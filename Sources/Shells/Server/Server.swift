@@ -1,4 +1,5 @@
 internal import Platform
+internal import Replica
 internal import Synchronization
 
 /// A member of an etcd cluster that runs in this process.
@@ -92,7 +93,7 @@ public final class Server: Sendable {
     public func shutdown() {
         state.withLock { state in
             state.isShutdownRequested = true
-            state.mailbox?.put(.shutdown)
+            state.mailbox?.put(.shutdownRequested)
         }
     }
 

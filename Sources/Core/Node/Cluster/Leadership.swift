@@ -53,7 +53,7 @@ package final class Leadership: Component {
     }
 
     /// Transfers the leadership before a shutdown to the voter with the longest connection, so that the cluster needs
-    /// no election. Does nothing on a follower. The shell waits while `isTransferring` is true.
+    /// no election. Does nothing on a follower.
     package func transferBeforeShutdown() {
         if state.isLeader, let id = peers.longestConnectedVoter { transfer(to: id, nil) }
     }

@@ -1,7 +1,6 @@
 internal import ClientAPI
 internal import Edge
 internal import GRPCCore
-internal import Node
 internal import Platform
 internal import Replica
 
@@ -42,7 +41,7 @@ final class ParallelFrontEnds: FrontEnds, @unchecked Sendable {
     }
 
     func wait(_ replica: Replica, timeoutNanoseconds: UInt64) {
-        let deadline = shared.deliverHeldMessages(to: replica.services) ? 0 : replica.node.now + timeoutNanoseconds
+        let deadline = shared.deliverHeldMessages(to: replica.services) ? 0 : replica.now + timeoutNanoseconds
         wakeTime = deadline
         leaveCore()
         poller.poll(timeoutNanoseconds: deadline - min(deadline, clock.monotonicNanoseconds()))
@@ -56,7 +55,7 @@ final class ParallelFrontEnds: FrontEnds, @unchecked Sendable {
         enterCore(replica)
         shared.deliverEvents(of: frontEnd, to: replica.services)
         repeat { replica.step(in: environment) } while shared.deliverHeldMessages(to: replica.services)
-        let remaining = wakeTime - min(wakeTime, replica.node.now)
+        let remaining = wakeTime - min(wakeTime, replica.now)
         let hasEarlierWork = replica.nanosecondsToNextWork(max: remaining) < remaining
         if hasEarlierWork { wakeTime = 0 }
         leaveCore(from: frontEnd.number)

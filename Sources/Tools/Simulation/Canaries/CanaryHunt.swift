@@ -95,6 +95,9 @@ package struct CanaryHunt: Sendable {
             case .receivedFilesUnchecked:
                 Self(.cluster, 10, "\(Self.manySnapshots),members=3,disks.damaged-snapshots=50,requests=2000")
             case .segmentsRemovedEarly: Self(.cluster, 10, Self.smallLogs)
+            case .shutdownKeepsLeadership, .shutdownKeepsStreams, .shutdownSkipsCommit: Self(.cluster, 10)
+            case .shutdownWaitsForDisk:
+                Self(.cluster, 20, "faults.shutdown=60,faults.hung-disk=60,fault-nanoseconds=10000000000")
             case .snapshotsOutdated:
                 Self(
                     .cluster, 20,

@@ -122,6 +122,7 @@ package struct ClusterSettings: Equatable, Sendable {
         if entropy.below(3) == 0 { catchUpByteCount = 1 + entropy.below(100_000) }
         drawMore(&entropy, isSizeFixed: memberCount != nil)
         disks.drawMore(&entropy)
+        faults.leaveOut(FaultMix.third, &entropy)
     }
 
     /// Draws the settings that were added later. They are drawn after the others so that existing seeds change little.
@@ -237,6 +238,10 @@ package struct FaultMix: Equatable, Sendable {
     package var breakStreams = 6
     /// The clock of a machine changes its rate.
     package var changeClockRate = 2
+    /// A member receives SIGTERM, and is restarted after its end.
+    package var shutdown = 8
+    /// A sync never returns.
+    package var hungDisk = 2
 
     package init() {}
 
@@ -256,7 +261,7 @@ package struct FaultMix: Equatable, Sendable {
         for path in paths where entropy.below(3) == 0 { self[keyPath: path] = 0 }
     }
 
-    static var all: [WritableKeyPath<FaultMix, Int>] { first + second }
+    static var all: [WritableKeyPath<FaultMix, Int>] { first + second + third }
 
     private static var first: [WritableKeyPath<FaultMix, Int>] {
         [
@@ -269,6 +274,8 @@ package struct FaultMix: Equatable, Sendable {
     fileprivate static var second: [WritableKeyPath<FaultMix, Int>] {
         [\.ring, \.swizzle, \.breakStreams, \.changeClockRate]
     }
+
+    fileprivate static var third: [WritableKeyPath<FaultMix, Int>] { [\.shutdown, \.hungDisk] }
 
     var sum: Int { Self.all.reduce(0) { $0 + self[keyPath: $1] } }
 }

@@ -134,8 +134,11 @@ extension ClusterSimulation {
         _ token: CallNumber, _ result: Result<EncodedResponse, EtcdError>, _ host: SimulatedHost
     ) throws(SimulationFailure) {
         trace.add("result", [now, token.rawValue, Self.hash(of: result)], "\(token.rawValue) \(host.name) \(result)")
-        // A member with a damaged disk may fail a request. The client then treats its outcome as unknown.
-        if case .failure = result, host.damage != nil {
+        // A member with a damaged disk may fail a request, and one that shuts down rejects and ends calls. The client
+        // then treats the outcome as unknown.
+        if case .failure(let error) = result,
+            host.damage != nil || (error == .stopped && host.member?.acceptsCalls == false)
+        {
             if locks.isAwaited(token) { return locks.gaveUp(token) }
             if users.isAwaited(token) { return users.gaveUp(token) }
             if purposes.removeValue(forKey: token) == nil { abandon(token) }

@@ -76,6 +76,7 @@ extension ClusterSimulation {
         let running = hosts.filter { !$0.isRemoved }
         for host in running {
             guard let member = host.member else { return "\(host.name) does not run" }
+            guard member.acceptsCalls, !member.shutdown.isRequested else { return "\(host.name) shuts down" }
             guard member.node.raft.leader != .none else { return "\(host.name) knows no leader" }
             guard member.node.raft.log.appliedIndex == committed.lastIndex else {
                 return "\(host.name) applied \(member.node.raft.log.appliedIndex) of \(committed.lastIndex)"
@@ -184,7 +185,7 @@ extension ClusterSimulation {
             guard let member = hosts[index].member else { continue }
             // This runs at least once, because the preceding hash request may have produced new watch responses.
             repeat {
-                member.act { _ in }
+                member.step()
                 updateReadiness(member)
                 try watches[position].clients.drain(member)
                 updateReadiness(member)

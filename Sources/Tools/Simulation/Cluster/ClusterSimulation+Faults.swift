@@ -6,6 +6,7 @@ internal import Membership
 internal import Node
 internal import Primitives
 internal import Raft
+internal import Replica
 internal import SimulatedPlatform
 
 /// Faults, and actions of operators.
@@ -46,6 +47,8 @@ extension ClusterSimulation {
         if falls(in: mix.swizzle, "swizzle") { return swizzle() }
         if falls(in: mix.breakStreams, "broken streams") { return try breakStreams() }
         if falls(in: mix.changeClockRate, "clock rate") { return changeClockRate() }
+        if falls(in: mix.shutdown, "shutdown") { return try shutDown() }
+        if falls(in: mix.hungDisk, "hung disk") { return hangDisk() }
         failDisk(falls)
     }
 
@@ -100,6 +103,13 @@ extension ClusterSimulation {
         guard let index = randomHost else { return }
         hosts[index].slowUntil = now + duration
         hosts[index].slowness = UInt64([10, 100, 1000][chance.below(3)])
+    }
+
+    /// Lets the next sync of the log or of the backend hang, until an operator resets the machine.
+    private func hangDisk() {
+        guard let index = randomHost else { return }
+        hosts[index].hungActor = chance.below(2) == 0 ? .log : .store
+        repairs.append((now + 4 * duration, .crash(hosts[index].name)))
     }
 
     private func failSync() {
@@ -177,6 +187,22 @@ extension ClusterSimulation {
     }
 
     // MARK: Operators
+
+    /// Sends SIGTERM to a member, often to the leader.
+    private func shutDown() throws(SimulationFailure) {
+        guard let index = chance.below(3) == 0 ? leaderIndex : randomHost, let member = hosts[index].member else {
+            return
+        }
+        let id = hosts[index].id.rawValue
+        hosts[index].wake(now: now)
+        if !member.shutdown.isRequested {
+            member.shutdown.hasSuccessor = member.node.raft.configuration.voters.contains {
+                connections.contains(Link(from: id, to: $0))
+            }
+        }
+        member.handle(.shutdownRequested)
+        try drain(index)
+    }
 
     func moveLeader() throws(SimulationFailure) {
         guard let leader = leaderIndex, let member = hosts[leader].member else { return }

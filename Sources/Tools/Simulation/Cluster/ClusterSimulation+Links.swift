@@ -1,6 +1,8 @@
 internal import Environment
 internal import Node
+internal import PeerAPI
 internal import Primitives
+internal import Replica
 internal import SimulatedPlatform
 
 /// Less common faults of the network and of clocks. `ClusterSimulation+Faults.swift` contains the others.
@@ -51,7 +53,7 @@ extension ClusterSimulation {
                 guard connections.remove(direction) != nil, let index = host(of: direction.from) else { continue }
                 guard !hosts[index].isPaused(at: now) else { continue }
                 hosts[index].wake(now: now)
-                hosts[index].member?.act { $0.peers.disconnected(MemberID(direction.to)) }
+                hosts[index].member?.handle(.peer(.disconnected(MemberID(direction.to))))
                 try drain(index)
             }
         }

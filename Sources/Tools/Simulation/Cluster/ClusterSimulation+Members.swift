@@ -8,6 +8,7 @@ internal import Membership
 internal import Node
 internal import Primitives
 internal import Raft
+internal import Replica
 internal import SimulatedPlatform
 
 /// The members: starting and stopping them, and processing their output.
@@ -102,6 +103,7 @@ extension ClusterSimulation {
             try stopped(position, error)
             return
         }
+        guard try followShutdown(position, member) else { return }
         if Canary.staleLeadersRevokeLeases.isChosen { endLeases(member, host) }
         if Canary.storesOutdated.isChosen, now > 500_000_000 { host.keepStore(nodeSettings(of: host).storePath) }
         if let fault = host.takeIgnoredFaults().first {
@@ -186,7 +188,7 @@ extension ClusterSimulation {
         let host = hosts[position]
         trace.add("stop", [now, UInt64(position)], "\(host.name) \(error)")
         switch error {
-        case .removed where isRemoved(host.id):
+        case .removed where knownRemovals.contains(host.id) || isRemoved(host.id):
             retire(host)
         case _ where host.expectsStop:
             // The process ends. The remaining disk is that of a power failure, because the member must be able to
@@ -194,6 +196,20 @@ extension ClusterSimulation {
             end(position, .random(survivalPercent: crashes.below(101)))
         default: throw SimulationFailure("\(host.name) stopped: \(error)")
         }
+    }
+
+    /// Checks a member that may be shutting down, and ends its process after its last job. Returns false if it has ended.
+    private func followShutdown(_ position: Int, _ member: SimulatedMember) throws(SimulationFailure) -> Bool {
+        let host = hosts[position]
+        try member.shutdown.check(member.node, name: host.name)
+        guard !member.acceptsCalls else { return true }
+        for number in watches.indices where watches[number].host == position { watches[number].host = nil }
+        if member.node.isStopped, isRemoved(host.id) { knownRemovals.insert(host.id) }
+        guard member.isExiting, member.runnableActors.isEmpty else { return true }
+        outcome.shutdownCount += 1
+        // A job can have failed after the member's last round.
+        end(position, host.expectsStop ? crashPolicy() : .keepAll)
+        return false
     }
 
     /// Returns whether any member has applied the removal of this member.

@@ -6,6 +6,7 @@ internal import Membership
 internal import Node
 internal import PeerAPI
 internal import Primitives
+internal import Replica
 internal import SimulatedPlatform
 internal import Snapshots
 internal import Store
@@ -44,7 +45,7 @@ extension ClusterSimulation {
             guard host.damage != nil || host.expectsStop else {
                 throw SimulationFailure("a snapshot for \(to) cannot be read: \(error)")
             }
-            host.member?.act { $0.peerSnapshots.sent(token, to: to, succeeded: false) }
+            host.member?.handle(.peer(.snapshotSent(token, to, succeeded: false)))
             return
         }
         if firstSnapshot == nil { firstSnapshot = bytes }
@@ -82,32 +83,27 @@ extension ClusterSimulation {
         case .message:
             // A transport notices a broken connection, but not every lost packet.
             guard network.isCut(link) || chance.below(10) == 0 else { return }
-            try notify(link.from) { $0.peers.unreachable(MemberID(link.to)) }
+            try notify(link.from, of: .unreachable(MemberID(link.to)))
         case .snapshot(_, _, let token):
-            try notify(link.from, packet.process) {
-                $0.peerSnapshots.sent(token, to: MemberID(link.to), succeeded: false)
-            }
+            try notify(link.from, packet.process, of: .snapshotSent(token, MemberID(link.to), succeeded: false))
         case .request(let request):
-            try notify(link.from, packet.process) {
-                $0.peerRequests.completed(request.number, .failure(.unreachable("request lost")))
-            }
+            try notify(
+                link.from, packet.process, of: .responded(request.number, .failure(.unreachable("request lost"))))
         case .response(let request, _):
-            try notify(link.to, packet.process) {
-                $0.peerRequests.completed(request.number, .failure(.unreachable("response lost")))
-            }
+            try notify(link.to, packet.process, of: .responded(request.number, .failure(.unreachable("response lost"))))
         }
     }
 
-    /// Executes an action on the core of a member, if it is running.
+    /// Passes an event to a member, if it is running.
     ///
-    /// - Parameter process: The process for which the action is meant; nil for any. The action is skipped if the member
+    /// - Parameter process: The process for which the event is meant; nil for any. The event is dropped if the member
     ///   has restarted since.
-    private func notify(_ id: UInt64, _ process: Int? = nil, _ action: (Node) -> Void) throws(SimulationFailure) {
+    private func notify(_ id: UInt64, _ process: Int? = nil, of event: PeerEvent) throws(SimulationFailure) {
         guard let index = host(of: id), let member = hosts[index].member,
             process ?? hosts[index].startCount == hosts[index].startCount
         else { return }
         hosts[index].wake(now: now)
-        member.act(action)
+        member.handle(.peer(event))
         try drain(index)
     }
 
@@ -138,27 +134,25 @@ extension ClusterSimulation {
         // Peers that know of a removal reject the removed member, which then stops.
         guard !member.node.applier.cluster.isRemoved(sender) else {
             if let from = hosts.firstIndex(where: { $0.id == sender }), let removed = hosts[from].member {
-                removed.act { $0.peers.reportedRemoval() }
+                removed.handle(.peer(.removed))
                 try drain(from)
             }
             return
         }
         switch arrival.packet.content {
-        case .message(let message): member.act { $0.receive(message) }
+        case .message(let message): member.handle(.peer(.messages([message], byteCount: 0)))
         case .snapshot(let message, let bytes, let token):
             let isKept = try receive(message, bytes, at: index)
-            try notify(arrival.link.from, arrival.packet.process) {
-                $0.peerSnapshots.sent(token, to: MemberID(arrival.link.to), succeeded: isKept)
-            }
+            try notify(
+                arrival.link.from, arrival.packet.process,
+                of: .snapshotSent(token, MemberID(arrival.link.to), succeeded: isKept))
         case .request(let request):
             receive(
                 ReceivedPeerRequest(request: request, sender: sender, process: arrival.packet.process), at: index)
         case .response(let request, let response):
             guard arrival.packet.process == hosts[index].startCount else { break }
-            member.act {
-                $0.peerRequests.completed(
-                    request.number, request.kind.result(status: response.status, body: response.body))
-            }
+            let result = request.kind.result(status: response.status, body: response.body)
+            member.handle(.peer(.responded(request.number, result)))
         }
     }
 
@@ -172,7 +166,7 @@ extension ClusterSimulation {
             message: message, bytes: bytes)
         switch try received.save(damage, &harm) {
         case .success(let path):
-            member.act { $0.snapshotInstaller.received(message, databasePath: path) }
+            member.handle(.peer(.snapshotReceived(message, path: path)))
             try injectInstallationFault(at: index)
             return true
         case .failure(let error):
@@ -214,9 +208,9 @@ extension ClusterSimulation {
                 let isConnected =
                     peer.isUp && !peer.isPaused(at: now) && !network.isCut(link) && !network.isCut(back)
                 if isConnected, connections.insert(link).inserted {
-                    host.member?.act { $0.peers.connected(peer.id) }
+                    host.member?.handle(.peer(.connected(peer.id)))
                 } else if !isConnected, connections.remove(link) != nil {
-                    host.member?.act { $0.peers.disconnected(peer.id) }
+                    host.member?.handle(.peer(.disconnected(peer.id)))
                 }
             }
         }

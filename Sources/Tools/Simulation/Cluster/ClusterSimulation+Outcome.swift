@@ -34,6 +34,8 @@ extension ClusterSimulation {
         package var alarmCount = 0
         /// Number of times a core of the members reached a stable state without the others.
         package var coreCount = 0
+        /// Number of processes that ended after a shutdown request.
+        package var shutdownCount = 0
         /// Number of times two members had the same state after the same entry.
         package var comparisonCount = 0
         package var eventCount = 0

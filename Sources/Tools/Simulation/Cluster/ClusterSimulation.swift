@@ -68,6 +68,8 @@ package final class ClusterSimulation {
     /// The connections that members have been notified of.
     var connections: Set<SimulatedNetwork<ClusterPacket>.Link> = []
     var joinerCount = 0
+    /// Members that have stopped after their removal. Those that applied it may be down when the process ends.
+    var knownRemovals: Set<MemberID> = []
     /// Time of the latest request for a membership change; nil if there was none.
     var memberChangeTime: UInt64?
     /// True if leaders compare the members' hashes, independently of the settings.

@@ -21,23 +21,23 @@ extension ClusterSimulation {
             try notifyStreams(of: member, at: host)
             let action = try watches[index].clients.act(on: member, takeToken: takeToken)
             if action == WatchClients.idle { return }
-            member.act { _ in }
+            member.step()
             trace.add("watch", [now, UInt64(watches[index].clients.eventCount)], "\(hosts[host].name): \(action)")
             try drain(host)
             // Sometimes the clients switch to another member, which may be behind.
             if choices.below(150) == 0 {
                 watches[index].clients.disconnect(member)
-                member.act { _ in }
+                member.step()
                 try drain(host)
                 watches[index].host = nil
             }
         } else if let host = usableHosts.isEmpty ? nil : usableHosts[choices.below(usableHosts.count)],
-            let member = hosts[host].member, !member.node.isLearner
+            let member = hosts[host].member, !member.node.isLearner, member.acceptsCalls
         {
             watches[index].host = host
             hosts[host].wake(now: now)
             watches[index].clients.reconnect(member, takeToken: takeToken)
-            member.act { _ in }
+            member.step()
             trace.add("watch", [now, UInt64(host)], "reconnect to \(hosts[host].name)")
             try drain(host)
         }

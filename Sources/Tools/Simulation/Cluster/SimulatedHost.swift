@@ -5,6 +5,7 @@ internal import Membership
 internal import Node
 internal import Primitives
 internal import Raft
+internal import Replica
 internal import SimulatedPlatform
 internal import Store
 
@@ -38,6 +39,8 @@ final class SimulatedHost {
     /// Time until which the disk is slow, and the factor by which it is slower.
     var slowUntil: UInt64 = 0
     var slowness: UInt64 = 1
+    /// The queue whose next job does not end until the machine is reset or repaired, like a sync that never returns.
+    var hungActor: SimulatedMember.Actor?
     /// True if the member was removed from the cluster. It does not return.
     var isRemoved = false
     /// True if a disk fault may stop the member.
@@ -180,12 +183,14 @@ final class SimulatedHost {
         self.disk = disk
         completionTimes = InlineArray(repeating: Self.idle)
         held = []
+        hungActor = nil
     }
 
     /// Repairs all faults of the machine.
     func repaired(now: UInt64) {
         pausedUntil = 0
         slowUntil = 0
+        hungActor = nil
         disk.removeFaults()
         disk.capacityByteCount = nil
         // Jobs that a slow disk has delayed are completed as fast as new ones.
@@ -266,7 +271,7 @@ final class SimulatedHost {
         wake(now: now)
         var hasActed = false
         if let storeEnd {
-            member.act { $0.complete(storeEnd) }
+            member.handle(.completed(storeEnd))
             noteDisk(.store, member, now: now)
             hasActed = true
         }
@@ -284,7 +289,7 @@ final class SimulatedHost {
             }
             hasActed = true
         }
-        if !hasActed { member.act { _ in } }
+        if !hasActed { member.step() }
         return ran
     }
 
@@ -328,7 +333,7 @@ final class SimulatedHost {
         if disk.latency != nil { busyUntil[actor] = now + disk.takeBusyNanoseconds() }
         // If a snapshot cannot be prepared, the leader sends another one. Only errors of the log and the store are
         // subject to ordering rule 5.
-        guard actor == .log || actor == .store, member.stopError == nil else { return }
+        guard actor == .log || actor == .store, member.isRunning else { return }
         ignoredFaults += disk.takeTriggeredFaults().filter { if case .fail = $0.fault { true } else { false } }
     }
 
@@ -349,13 +354,14 @@ final class SimulatedHost {
             guard let actor = SimulatedMember.Actor(rawValue: position), member.isRunnable(actor) else { continue }
             schedule(actor, now: now)
         }
-        let pause = node.nanosecondsToNextWork(max: Self.longestSleep)
+        let pause = member.nanosecondsToNextWork(max: Self.longestSleep)
         sleeplessCount = pause > 0 ? 0 : sleeplessCount + 1
         // Rounded up, so that the member does not wake up too early and without work.
         wakeTime = now + max(pause * 1000 / clockRate + 1, 1000)
     }
 
     private func latency(of actor: SimulatedMember.Actor, now: UInt64) -> UInt64 {
+        if actor == hungActor { return Self.idle / 2 }
         let factor = slowUntil > now ? slowness : 1
         let most: UInt64 =
             switch actor {

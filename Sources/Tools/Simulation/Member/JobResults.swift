@@ -1,4 +1,5 @@
 internal import Node
+internal import Replica
 internal import Synchronization
 
 /// Results for a node, which can be added on any thread.
@@ -7,10 +8,10 @@ final class JobResults: Sendable {
 
     func add(_ result: JobResult) { results.withLock { $0.append(result) } }
 
-    /// Passes all results to the node. Returns false if there were none.
-    func deliver(to node: Node) -> Bool {
+    /// Passes all results to the member. Returns false if there were none.
+    func deliver(to replica: Replica) -> Bool {
         let taken = results.withLock { exchange(&$0, with: []) }
-        for result in taken { node.complete(result) }
+        for result in taken { replica.handle(.completed(result)) }
         return !taken.isEmpty
     }
 }

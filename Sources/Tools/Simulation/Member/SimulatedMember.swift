@@ -14,7 +14,6 @@ internal import Raft
 internal import Replica
 internal import SimulatedPlatform
 internal import Store
-internal import Synchronization
 internal import WriteAheadLog
 
 /// A member on a simulated machine. It runs the same `Replica` as the server, in an environment whose work the
@@ -39,7 +38,8 @@ final class SimulatedMember {
     let clock: SimulatedClock
     private let settings: NodeSettings
     private let replica: Replica
-    var node: Node { replica.node }
+    /// Only read, by checkers and for the choice of faults. All input passes through `replica`.
+    let node: Node
     private let transport: SimulatedTransport
     /// Nil if the transport calls the services directly.
     private let frontEnds: SimulatedFrontEnds?
@@ -71,6 +71,12 @@ final class SimulatedMember {
     private(set) var isReady = false
     /// The error that stopped the member; nil while it runs.
     private(set) var stopError: NodeError?
+    /// True after a requested shutdown. The process then only completes the jobs in its queues.
+    private(set) var isExiting = false
+    /// True until the member stops or exits.
+    var isRunning: Bool { stopError == nil && !isExiting }
+    var acceptsCalls: Bool { !transport.isDraining }
+    var shutdown = ShutdownChecker()
 
     /// Duration of a start, in nanoseconds. It ensures that no two processes of a member start at the same time.
     private static let startNanoseconds: UInt64 = 1000
@@ -87,6 +93,7 @@ final class SimulatedMember {
         let opened = try Node.open(
             disk: disk, settings: settings, monotonicNanoseconds: clock.monotonicNanoseconds(),
             unixNanoseconds: clock.unixNanoseconds())
+        node = opened.node
         writer = opened.writer
         transport = SimulatedTransport(clock: clock)
         frontEnds =
@@ -110,7 +117,7 @@ final class SimulatedMember {
         // The entries applied while opening the member are reported too.
         let log = node.raft.log
         appliedEntries = Array(log.entries(after: log.compactedIndex, through: log.appliedIndex))
-        node.start()
+        replica.start()
         takeEffects()
     }
 
@@ -151,12 +158,12 @@ final class SimulatedMember {
         var written: LogBatch?
         switch actor {
         case .log: written = runLog()
-        case .store: if let result = stepStore() { node.complete(result) }
-        case .reader: node.complete(reads.removeFirst().run())
-        case .installer: node.complete(installerJobs.removeFirst().run(disk: disk))
+        case .store: if let result = stepStore() { complete(result) }
+        case .reader: complete(reads.removeFirst().run())
+        case .installer: complete(installerJobs.removeFirst().run(disk: disk))
         case .passwords:
             var entropy = SeededEntropy(seed: clock.monotonicNanoseconds())
-            node.complete(passwordJobs.removeFirst().run(hasher: SimulatedPasswordHasher(), entropy: &entropy))
+            complete(passwordJobs.removeFirst().run(hasher: SimulatedPasswordHasher(), entropy: &entropy))
         }
         takeEffects()
         return written
@@ -166,17 +173,17 @@ final class SimulatedMember {
         let (job, isReported) = logJobs.removeFirst()
         var result = job.run(disk: disk, writer: writer)
         guard case .batch(let batch) = job else {
-            node.complete(result)
+            complete(result)
             return nil
         }
         if case .failed = result {
             guard Canary.syncErrorsAreIgnored.isChosen else {
-                node.complete(result)
+                complete(result)
                 return nil
             }
             result = .logWritten(through: batch.lastIndex, LogTiming())
         }
-        if isReported { node.complete(result) }
+        if isReported { complete(result) }
         return batch
     }
 
@@ -207,17 +214,27 @@ final class SimulatedMember {
         takeEffects()
     }
 
-    /// Reports the current time to the core without taking its effects. The following call of `act` takes them.
+    /// Reports the current time to the core without taking its effects. The following call of `step` takes them.
     func noteTime() {
-        guard stopError == nil else { return }
+        guard isRunning else { return }
         replica.tick(now: clock.monotonicNanoseconds())
     }
 
-    /// Executes an action on the core and takes its effects.
-    func act(_ action: (Node) -> Void) {
-        guard stopError == nil else { return }
-        action(node)
+    /// Passes an event to the core, and takes its effects.
+    func handle(_ input: ReplicaInput) {
+        guard isRunning else { return }
+        if case .shutdownRequested = input { shutdown.requested(node) }
+        replica.handle(input)
         takeEffects()
+    }
+
+    private func complete(_ result: JobResult) {
+        if !isExiting { replica.handle(.completed(result)) }
+    }
+
+    /// Takes the effects of earlier events.
+    func step() {
+        if isRunning { takeEffects() }
     }
 
     /// Returns the output for other members since the last call.
@@ -293,8 +310,7 @@ final class SimulatedMember {
     func requestHealth(_ number: CallNumber) {
         let responses = healthResponses
         let request = HTTPRequest(method: "GET", path: "/health")
-        replica.monitoring.handle(HTTPCall(request) { responses.add(number.rawValue, $0()) })
-        takeEffects()
+        handle(.monitoring(HTTPCall(request) { responses.add(number.rawValue, $0()) }))
     }
 
     /// Returns the responses to health requests since the last call.
@@ -311,8 +327,7 @@ final class SimulatedMember {
         case .respond(let response): peerResponses.add(number, response)
         case .callCore:
             let responses = peerResponses
-            replica.peerAPI.handle(HTTPCall(request) { responses.add(number, $0()) })
-            takeEffects()
+            handle(.peer(.call(HTTPCall(request) { responses.add(number, $0()) })))
         case .receiveMessage, .receiveSnapshot, .sendStream, .reportTime:
             unreachable("Raft's messages do not use HTTP requests here")
         }
@@ -366,8 +381,7 @@ final class SimulatedMember {
         return hash
     }
 
-    /// Stops the member like a process that receives a shutdown request. Data that is not written yet is lost, as in a
-    /// crash.
+    /// Closes the files. Data that is not written yet is lost, as in a crash.
     func close() {
         node.close()
         writer.close()
@@ -412,11 +426,23 @@ final class SimulatedMember {
     private func deliverCalls() -> Bool { frontEnds?.step(replica.services) ?? transport.deliver(to: replica.services) }
 
     private func takeEffects() {
-        repeat { takeNodeEffects() } while deliverCalls() || releases.deliver(to: node)
+        repeat { takeNodeEffects() } while deliverCalls() || releases.deliver(to: replica) || reportDrained()
+        if isRunning, transport.isDraining { shutdown.stepped(hasStreams: transport.hasStreams) }
+    }
+
+    /// Notifies the core once the last call has ended during a shutdown. Returns false if there was nothing to report.
+    private func reportDrained() -> Bool {
+        guard isRunning, transport.isDraining, transport.openCalls.isEmpty, shutdown.drained(node) else { return false }
+        replica.handle(.clientsDrained)
+        return true
+    }
+
+    func nanosecondsToNextWork(max longest: UInt64) -> UInt64 {
+        isExiting ? longest : replica.nanosecondsToNextWork(max: longest)
     }
 
     private func takeNodeEffects() {
-        guard stopError == nil else { return }
+        guard isRunning else { return }
         // While a snapshot is being installed, the log starts after the applied index.
         let (applied, last) = (max(node.raft.log.appliedIndex, node.raft.log.compactedIndex), node.raft.log.lastIndex)
         // The entries are copied: a retained slice would cause the next append to copy the whole log.
@@ -433,7 +459,7 @@ extension SimulatedMember: ReplicaEnvironment {
         case .batch(let batch):
             let canary = node.raft.role == .leader ? Canary.leadersCommitEarly : Canary.followersRespondEarly
             logJobs.append((job, isReported: !canary.isChosen))
-            if canary.isChosen { node.complete(.logWritten(through: batch.lastIndex, LogTiming())) }
+            if canary.isChosen { complete(.logWritten(through: batch.lastIndex, LogTiming())) }
         case .snapshotRecord:
             // This simulates a power failure after the segments were removed and before the snapshot was saved.
             if Canary.segmentsRemovedEarly.isChosen { return loseSegments() }
@@ -459,32 +485,19 @@ extension SimulatedMember: ReplicaEnvironment {
 
     func send(_ request: PeerRequest) { outgoing.requests.append(request) }
     func replicaIsReady() { isReady = true }
-    func replicaStopped(_ error: NodeError) { stopError = error }
+
+    func drainClients() {
+        transport.isDraining = true
+        shutdown.drainBegan(node)
+    }
+
+    func replicaStopped(_ error: NodeError?) {
+        stopError = error
+        isExiting = error == nil
+        if isExiting { shutdown.ended(node) }
+    }
 
     // The simulated network determines the connections from the members that are running.
     func connect(to peers: [Peer]) {}
     func report(_ event: NodeEvent) {}
-}
-
-/// Responses to other members or operators. `HTTPCall` requires that they can be added on any thread.
-private final class HTTPResponses: Sendable {
-    private let responses = Mutex<[(number: UInt64, response: HTTPResponse)]>([])
-
-    func add(_ number: UInt64, _ response: HTTPResponse) {
-        responses.withLock { $0.append((number, response)) }
-    }
-
-    /// Removes and returns the response with this number.
-    func take(_ number: UInt64) -> HTTPResponse? {
-        responses.withLock { responses in
-            responses.firstIndex { $0.number == number }.map { responses.remove(at: $0).response }
-        }
-    }
-
-    func takeAll() -> [(number: UInt64, response: HTTPResponse)] {
-        responses.withLock { responses in
-            defer { responses = [] }
-            return responses
-        }
-    }
 }

@@ -49,6 +49,8 @@ final class SimulatedTransport: CallTransport {
     private var startedSnapshots: [CallNumber] = []
     private var snapshots: [(number: CallNumber, bytes: Bytes)] = []
     private var readyStreams: [CallNumber] = []
+    /// True if new calls are rejected, because the member shuts down.
+    var isDraining = false
 
     init(clock: SimulatedClock) {
         self.clock = clock
@@ -60,6 +62,7 @@ final class SimulatedTransport: CallTransport {
     func start(
         _ method: EtcdMethod, _ number: CallNumber, _ message: Bytes? = nil, as sender: CallSender = .administrator
     ) {
+        guard !isDraining else { return results.append((number, .failure(.stopped))) }
         let slot = freeSlots.popLast() ?? slots.count
         if slot == slots.count { slots.append((0, nil)) }
         slots[slot].call = Call(
@@ -118,6 +121,8 @@ final class SimulatedTransport: CallTransport {
     }
 
     // MARK: Member
+
+    var hasStreams: Bool { openCalls.contains { self[$0]?.method.kind != .unary } }
 
     /// Passes all events to the member. Returns false if there were none.
     func deliver(to handler: some CallHandler) -> Bool {

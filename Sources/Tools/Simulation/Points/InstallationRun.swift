@@ -4,8 +4,10 @@ internal import Environment
 internal import EtcdMessages
 internal import Membership
 internal import Node
+internal import PeerAPI
 internal import Primitives
 internal import Raft
+internal import Replica
 internal import SimulatedPlatform
 internal import Snapshots
 internal import Store
@@ -215,8 +217,8 @@ final class InstallationRun {
         if let error = member.stopError { return error }
         try check(member, index)
         guard let sender = members[0], let receiver = members[1] else { return nil }
-        sender.act { $0.peers.connected(receiver.node.memberID) }
-        receiver.act { $0.peers.connected(sender.node.memberID) }
+        sender.handle(.peer(.connected(receiver.node.memberID)))
+        receiver.handle(.peer(.connected(sender.node.memberID)))
         return nil
     }
 
@@ -294,7 +296,7 @@ final class InstallationRun {
             for message in outgoing.messages { packets.append((other, .message(message))) }
             for request in outgoing.requests {
                 guard case .version = request.kind, members[other] != nil else {
-                    member.act { $0.peerRequests.completed(request.number, .failure(.unreachable("no such member"))) }
+                    member.handle(.peer(.responded(request.number, .failure(.unreachable("no such member")))))
                     continue
                 }
                 packets.append((index, .handleResult(request.number, .version(server: "3.6.14", cluster: "3.6.0"))))
@@ -312,12 +314,12 @@ final class InstallationRun {
         switch packet {
         case .message(let message):
             if let receiver {
-                receiver.act { $0.receive(message) }
+                receiver.handle(.peer(.messages([message], byteCount: 0)))
             } else {
-                sender?.act { $0.peers.unreachable(MemberID(message.to)) }
+                sender?.handle(.peer(.unreachable(MemberID(message.to))))
             }
         case .handleResult(let number, let answer):
-            receiver?.act { $0.peerRequests.completed(number, .success(answer)) }
+            receiver?.handle(.peer(.responded(number, .success(answer))))
         case .snapshot(let message, let bytes, let token):
             var path: String?
             if let receiver {
@@ -326,8 +328,8 @@ final class InstallationRun {
                     bytes: bytes)
                 path = try? received.save(nil, &schedule).get()
             }
-            if let path { receiver?.act { $0.snapshotInstaller.received(message, databasePath: path) } }
-            sender?.act { $0.peerSnapshots.sent(token, to: MemberID(message.to), succeeded: path != nil) }
+            if let path { receiver?.handle(.peer(.snapshotReceived(message, path: path))) }
+            sender?.handle(.peer(.snapshotSent(token, MemberID(message.to), succeeded: path != nil)))
         }
     }
 

@@ -31,7 +31,7 @@ package enum ClusterRun: SeededRun {
                 "elections": outcome.electionCount,
                 "snapshots sent": outcome.installationCount, "packets": outcome.deliveredPacketCount,
                 "alarms taken back": outcome.alarmCount, "states compared": outcome.comparisonCount,
-                "cores at rest": outcome.coreCount,
+                "cores at rest": outcome.coreCount, "shutdowns completed": outcome.shutdownCount,
             ])
         // Time is counted minute by minute, without the final phase in which all faults are repaired.
         result.countedNanoseconds = outcome.countedNanoseconds
@@ -83,6 +83,8 @@ extension ClusterSettings: DrawnSettings {
             .init("faults.swizzle", \.faults.swizzle, smallest: 0),
             .init("faults.break-streams", \.faults.breakStreams, smallest: 0),
             .init("faults.change-clock-rate", \.faults.changeClockRate, smallest: 0),
+            .init("faults.shutdown", \.faults.shutdown, smallest: 0),
+            .init("faults.hung-disk", \.faults.hungDisk, smallest: 0),
             .init("disks.error", \.disks.error, smallest: 0),
             .init("disks.full", \.disks.full, smallest: 0),
             .init("disks.lost-write", \.disks.lostWrite, smallest: 0),

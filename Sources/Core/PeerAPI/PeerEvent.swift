@@ -3,10 +3,10 @@ package import HTTPMessages
 package import Node
 package import Primitives
 
-/// Events from the transport to the core's loop.
+/// An event of the connections to the other members.
 package enum PeerEvent: Sendable {
-    /// Raft messages. After processing them, the core must report their size to `PeerTransport.processed`, because too many
-    /// unprocessed bytes pause reading.
+    /// Raft messages. Once they are processed, the shell reports their size to `PeerTransport.processed`, because too
+    /// many unprocessed bytes pause reading.
     case messages([RaftMessage], byteCount: Int)
     /// A message to this member was lost or could not be sent.
     case unreachable(MemberID)
