@@ -123,6 +123,8 @@ package struct ClusterSettings: Equatable, Sendable {
         drawMore(&entropy, isSizeFixed: memberCount != nil)
         disks.drawMore(&entropy)
         faults.leaveOut(FaultMix.third, &entropy)
+        if entropy.below(3) == 0 { frontEndCount = 2 + entropy.below(3) }
+        if quotaByteCount > 0, entropy.below(2) == 0 { spaceRetention = 1 + entropy.below(30) }
     }
 
     /// Draws the settings that were added later. They are drawn after the others so that existing seeds change little.

@@ -81,6 +81,7 @@ package struct SimulationSettings: Equatable, Sendable {
         watches.heldEventCount = 1 + entropy.below(10)
         maintenancePercent = entropy.below(8)
         mix.transaction = entropy.below(3) == 0 ? 0 : 1 + entropy.below(25)
+        if entropy.below(4) == 0 { largeKeyCount = 1 + entropy.below(5) }
     }
 
     func nodeSettings() -> NodeSettings {
