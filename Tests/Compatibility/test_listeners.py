@@ -351,6 +351,52 @@ def test_shutdown_completes_a_short_response_without_a_window(tmp_path: Path) ->
         check("the body follows a late window", client.finish(stream).is_ended, stream)
 
 
+def test_shutdown_completes_a_response_whose_end_waits_for_the_window(tmp_path: Path) -> None:
+    certificates = Certificates(str(tmp_path))
+    with SecureServer(certificates) as server, HTTP2Client(server.endpoint, certificates.context("h2"), window=0) as client:
+        stream = client.start_request("HEAD", "/version")
+        assert client.wait(lambda: stream.blocks), client
+        server.process.terminate()
+        assert client.wait(lambda: client.goaway), client
+        client.wait(lambda: stream.is_closed, 0.5)
+        stream.receive_window = 1000
+        client.send(frame(WINDOW_UPDATE, 0, stream.number, (1000).to_bytes(4, "big")))
+        check("the stream ends without a reset", client.finish(stream).is_ended, stream)
+
+
+def test_long_response_that_fills_the_window(tmp_path: Path) -> None:
+    class SilentClient(HTTP2Client):
+        def handle_data(self, stream, payload: bytes, ends: bool) -> None:
+            stream.body += payload
+            stream.is_ended = ends
+
+    certificates, query = Certificates(str(tmp_path)), b'{"key":"aw=="}'
+    with SecureServer(certificates) as server, HTTP2Client(server.endpoint, certificates.context("h2")) as other:
+        assert other.request("POST", "/v3/kv/put", b'{"key":"aw==","value":"%s"}' % (b"A" * 40_000)).status == 200
+        with SilentClient(server.endpoint, certificates.context("h2"), window=len(other.request("POST", "/v3/kv/range", query).body)) as client:
+            stream = client.start_request("POST", "/v3/kv/range", query)
+            check("the last frame ends the stream", client.wait(lambda: stream.is_ended, 5), stream)
+
+
+def test_incomplete_request_does_not_truncate_the_previous_response(tmp_path: Path) -> None:
+    """Some of these responses slightly exceed the buffer of a Unix socket, so that the server reads on before it has sent their end."""
+    path, request = str(tmp_path / "s"), b'POST /v3/kv/range HTTP/1.1\r\nHost: a\r\nContent-Length: 14\r\n\r\n{"key":"aw=="}'
+    truncated = []
+    with Server(flags=[f"--listen-client-http-urls=unix://{path}"]) as server, server.client() as other:
+        for size in range(130_000, 260_000, 10_000):
+            other.call("KV/Put", key=b"k", value=bytes(size))
+            with socket.socket(socket.AF_UNIX) as client:
+                client.settimeout(PATIENCE)
+                client.connect(path)
+                client.sendall(request + request[:-5])
+                time.sleep(0.1)
+                client.shutdown(socket.SHUT_WR)
+                time.sleep(0.1)
+                if b'"count"' not in b"".join(iter(lambda: client.recv(1 << 20), b"")):
+                    truncated.append(size)
+    check("all responses are complete", not truncated, truncated)
+
+
 def test_shutdown_ends_a_late_watch(tmp_path: Path) -> None:
     """The request was sent before the client received GOAWAY."""
     certificates = Certificates(str(tmp_path))

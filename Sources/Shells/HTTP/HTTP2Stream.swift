@@ -77,7 +77,10 @@ final class HTTP2Stream: BaseChannel, @unchecked Sendable {
 
     // MARK: Response
 
-    override var unsentByteCount: Int { bodyByteCount }
+    /// Includes the header of the frame that ends the stream. libnghttp2 holds even an empty one while the window is used up.
+    override var unsentByteCount: Int {
+        if case .sending(_, isEnded: true) = response { bodyByteCount + FrameHeader.byteCount } else { bodyByteCount }
+    }
 
     override func write0(_ data: NIOAny, promise: EventLoopPromise<Void>?) {
         guard let connection else { return promise?.fail(ChannelError.ioOnClosedChannel) ?? () }

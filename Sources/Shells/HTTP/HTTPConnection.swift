@@ -34,28 +34,6 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     /// Event that notifies a connection of the shutdown of the server.
     struct Drain: Sendable {}
 
-    private enum State {
-        case idle
-        case reading(HTTPAction)
-        case responding
-        /// The response is written, except for its end, which would release the next request.
-        case blocked
-        case streaming(HTTPResponseStream, any HTTPBodyWriter)
-        case exchanging(Exchange)
-        case upgrading
-        /// The last response is written, but not sent yet.
-        case finishing
-        case closing
-    }
-
-    private struct Exchange {
-        let observer: @Sendable (HTTPExchange.Event) -> Void
-        /// Whether the head of a response in several parts was sent.
-        var hasBegun = false
-        /// Whether the connection has not accepted the latest chunk yet.
-        var isBlocked = false
-    }
-
     /// Nil if the server has too many connections, and after an upgrade.
     private var id: HTTPConnectionTable.ID?
     private let table: HTTPConnectionTable
@@ -135,8 +113,8 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
             return
         }
         switch state {
-        case .idle where context.channel.unsentOutputByteCount > 0: closeAfterResponse()
-        case .idle, .reading, .streaming: context.close(promise: nil)
+        case .idle, .reading: closeWithoutRequest(context)
+        case .streaming: context.close(promise: nil)
         case .upgrading: abort(context)
         case .responding, .blocked, .finishing: isLastRequest = true
         // Like Go's server, treats the end of the client's output as the end of the client.
@@ -147,11 +125,28 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
 
     package func errorCaught(context: ChannelHandlerContext, error: any Error) {
         if case .upgrading = state { return abort(context) }
-        guard let error = error as? HTTPParserError, error != .invalidEOFState else {
-            context.close(promise: nil)
-            return
+        switch (error as? HTTPParserError, state) {
+        case (.invalidEOFState, .idle), (.invalidEOFState, .reading): closeWithoutRequest(context)
+        // The output is closed after the last response.
+        case (.invalidEOFState, .finishing): break
+        case (.invalidEOFState, _), (nil, _): context.close(promise: nil)
+        case (.headerOverflow, _): reject(.invalidRequest(431))
+        default: reject(.invalidRequest(400))
         }
-        reject(error == .headerOverflow ? .invalidRequest(431) : .invalidRequest(400))
+    }
+
+    /// Drops an incomplete request, and closes the connection once the previous response is sent.
+    private func closeWithoutRequest(_ context: ChannelHandlerContext) {
+        guard responseEnd != nil, context.channel.unsentOutputByteCount > 0 else { return context.close(promise: nil) }
+        dropRequest()
+        state = .finishing
+        closeAfterResponse()
+    }
+
+    private func dropRequest() {
+        releaseBody()
+        if case .reading(.receive(let receiver)) = state { receiver.cancel() }
+        request = nil
     }
 
     // MARK: Flow control
@@ -423,14 +418,10 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     private func reject(_ response: HTTPResponse) {
         guard let context else { return }
         switch state {
-        case .idle: break
-        case .reading(let action):
-            releaseBody()
-            if case .receive(let receiver) = action { receiver.cancel() }
+        case .idle, .reading: dropRequest()
         // Another response is already pending or written.
         case .responding, .blocked, .streaming, .exchanging, .upgrading, .finishing, .closing: return
         }
-        request = nil
         isLastRequest = true
         write(response, context)
     }
@@ -454,7 +445,8 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         waitStart = .now()
         output = OutputProgress(settings)
         if let id { table.setWaiting(id, true, hasResult: responseKind == .exchange) }
-        guard closes || context.channel.isWritable else {
+        // No request follows on a stream of HTTP/2, and its last DATA frame must be able to end it.
+        guard closes || context.channel.isWritable || context.channel is HTTP2Stream else {
             state = .blocked
             return context.flush()
         }
@@ -475,7 +467,6 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
 
     /// Closes the output once the socket has accepted the response, and the connection once the client has received it.
     private func closeAfterResponse() {
-        if case .idle = state { state = .finishing }
         responseEnd?.assumeIsolated().whenSuccess { [self] in
             guard let context, case .finishing = state else { return }
             state = .closing
