@@ -91,9 +91,8 @@ final class Shutdown {
             if !hasFailed, deadline > 0 { reached(.shutdownDrainTimedOut) }
             if error == nil { commit() } else { finish(in: environment) }
         case .committing(let freezeCount, let deadline):
-            let isOverdue = node.now >= deadline && !Canary.shutdownWaitsForDisk.isChosen
-            guard isWritten(freezeCount: freezeCount) || error != nil || isOverdue else { return false }
-            if isOverdue { reached(.shutdownCommitTimedOut) }
+            guard isWritten(freezeCount: freezeCount) || error != nil || node.now >= deadline else { return false }
+            if node.now >= deadline { reached(.shutdownCommitTimedOut) }
             finish(in: environment)
         case .finished: return false
         }
@@ -120,7 +119,8 @@ final class Shutdown {
     }
 
     private func commit() {
-        phase = .committing(freezeCount: node.backend.freeze(), deadline: node.now + Self.timeoutNanoseconds)
+        let deadline = Canary.shutdownWaitsForDisk.isChosen ? .max : node.now + Self.timeoutNanoseconds
+        phase = .committing(freezeCount: node.backend.freeze(), deadline: deadline)
         node.indexCheckpoints.begin()
         node.backups?.finish()
     }

@@ -239,6 +239,8 @@ package final class Simulation {
         for (_, txn) in late { try history.proposedLate(txn) }
         for (token, result) in member.takeResults() {
             trace.add("result", "\(token.rawValue) \(result)")
+            // A member that fails ends its streams.
+            if member.stopError != nil, case .failure(.stopped) = result { continue }
             lastProgress = trace.eventCount
             if try maintenance.completed(token, result) { continue }
             if try hashes.completed(token, result, history.model) { continue }
