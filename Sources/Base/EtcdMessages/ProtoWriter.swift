@@ -11,12 +11,7 @@ package struct ProtoWriter {
 
     /// Writes a number without a tag.
     package mutating func varint(_ value: UInt64) {
-        var rest = value
-        while rest >= 0x80 {
-            bytes.append(UInt8(truncatingIfNeeded: rest) | 0x80)
-            rest >>= 7
-        }
-        bytes.append(UInt8(truncatingIfNeeded: rest))
+        bytes.append(varint: value)
     }
 
     /// Writes bytes unchanged.

@@ -1,3 +1,5 @@
+internal import Primitives
+
 /// Reads protobuf's wire format from untrusted data.
 ///
 /// ```
@@ -37,17 +39,10 @@ struct WireCursor {
     }
 
     private mutating func longVarint(end: Int) throws(MessageError) -> UInt64 {
-        var value: UInt64 = 0
-        var shift: UInt64 = 0
-        while shift < 64 {
-            guard position < end else { throw .unexpectedEndOfInput }
-            let byte = unsafe base[position]
-            position += 1
-            value |= UInt64(byte & 0x7F) << shift
-            if byte < 0x80 { return value }
-            shift += 7
-        }
-        throw .integerOverflow
+        let start = position
+        let bytes = unsafe UnsafeRawBufferPointer(start: base, count: end)
+        if let value = unsafe bytes.bytes.varint(at: &position) { return value }
+        throw position - start == 10 ? .integerOverflow : .unexpectedEndOfInput
     }
 
     /// Reads the length of a field's content, and verifies that the content ends before `end`.

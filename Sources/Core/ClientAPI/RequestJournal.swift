@@ -128,14 +128,16 @@ struct RequestSummary {
     private mutating func removeValues(
         _ source: UnsafeRawBufferPointer, _ range: Range<Int>, _ part: Part, _ depth: Int, _ copiedEnd: inout Int
     ) -> Bool {
+        let whole = unsafe source.bytes
+        let message = whole.extracting(first: range.upperBound)
         var position = range.lowerBound
         while position < range.upperBound {
-            guard let tag = unsafe Self.varint(source, &position, range.upperBound) else { return false }
+            guard let tag = message.varint(at: &position) else { return false }
             if tag & 7 == 0 {
-                guard unsafe Self.varint(source, &position, range.upperBound) != nil else { return false }
+                guard message.varint(at: &position) != nil else { return false }
                 continue
             }
-            guard tag & 7 == 2, let length = unsafe Self.varint(source, &position, range.upperBound),
+            guard tag & 7 == 2, let length = message.varint(at: &position),
                 length <= UInt64(range.upperBound - position)
             else { return false }
             let end = position + Int(length)
@@ -175,19 +177,5 @@ struct RequestSummary {
         if end > range.lowerBound {
             unsafe bytes.append(contentsOf: UnsafeRawBufferPointer(rebasing: source[range.lowerBound..<end]))
         }
-    }
-
-    @inline(__always)
-    private static func varint(_ source: UnsafeRawBufferPointer, _ position: inout Int, _ end: Int) -> UInt64? {
-        var value: UInt64 = 0
-        var shift: UInt64 = 0
-        while position < end, shift < 64 {
-            let byte = unsafe source[position]
-            position += 1
-            value |= UInt64(byte & 0x7F) << shift
-            if byte < 0x80 { return value }
-            shift += 7
-        }
-        return nil
     }
 }

@@ -73,21 +73,7 @@ package struct RequestStats: Sendable, Equatable {
     /// Returns a number in an encoded response, or 0 if the field is missing.
     private static func number(inField number: UInt64, of message: Bytes) -> UInt64 {
         var position = 0
-        func varint() -> UInt64 {
-            var value: UInt64 = 0
-            var shift: UInt64 = 0
-            while position < message.count, shift < 64 {
-                let byte = message[position]
-                position += 1
-                value |= UInt64(byte & 0x7F) << shift
-                if byte < 0x80 { break }
-                shift += 7
-            }
-            return value
-        }
-        while position < message.count {
-            let tag = varint()
-            let value = varint()
+        while let tag = message.varint(at: &position), let value = message.varint(at: &position) {
             if tag == number << 3 { return value }
             if tag & 7 == 2 { position += Int(value) }
         }

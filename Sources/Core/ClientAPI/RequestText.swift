@@ -154,26 +154,15 @@ package struct RequestText {
     /// Reads a field's tag and its number or the size of its content. Returns nil at the end, or if the bytes are
     /// malformed.
     private mutating func nextField(end: Int) -> (number: Int, value: Value)? {
-        guard offset < end, position < limit, let tag = varint(), let value = varint() else { return nil }
+        guard offset < end, position < limit, let tag = bytes.varint(at: &position),
+            let value = bytes.varint(at: &position)
+        else { return nil }
         let number = Int(truncatingIfNeeded: tag >> 3)
         switch tag & 7 {
         case 0: return (number, .number(value))
         case 2: return value <= UInt64(Int32.max) ? (number, .content(byteCount: Int(value))) : nil
         default: return nil
         }
-    }
-
-    private mutating func varint() -> UInt64? {
-        var value: UInt64 = 0
-        var shift: UInt64 = 0
-        while position < bytes.count, shift < 64 {
-            let byte = bytes[position]
-            position += 1
-            value |= UInt64(byte & 0x7F) << shift
-            if byte < 0x80 { return value }
-            shift += 7
-        }
-        return nil
     }
 
     private mutating func skip(_ byteCount: Int) {

@@ -141,11 +141,6 @@ struct ResponseHeaderWriter {
     private mutating func appendVarint(field: UInt8, _ value: UInt64) {
         guard value != 0 else { return }
         bytes.append(field << 3)
-        var rest = value
-        while rest >= 0x80 {
-            bytes.append(UInt8(truncatingIfNeeded: rest) | 0x80)
-            rest >>= 7
-        }
-        bytes.append(UInt8(rest))
+        bytes.append(varint: value)
     }
 }

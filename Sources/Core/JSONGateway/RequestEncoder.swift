@@ -129,11 +129,9 @@ struct RequestEncoder {
     }
 
     private mutating func writeVarint(_ value: UInt64) {
-        let lastShift = max(0, 63 - value.leadingZeroBitCount) / 7 * 7
-        for shift in stride(from: lastShift, through: 0, by: -7) {
-            let group = UInt8(truncatingIfNeeded: value >> UInt64(shift)) & 0x7f
-            reversed.append(shift == lastShift ? group : group | 0x80)
-        }
+        let start = reversed.count
+        reversed.append(varint: value)
+        reversed[start...].reverse()
     }
 }
 

@@ -97,25 +97,14 @@ struct ResponseDecoder {
 
     /// Reads the tag of a field and its number or length. Returns nil if the bytes are malformed.
     private mutating func next(end: Int) -> (number: Int, value: Value)? {
-        guard let tag = varint(end: end), let value = varint(end: end) else { return nil }
+        guard position < end, let tag = bytes.varint(at: &position), let value = bytes.varint(at: &position),
+            position <= end
+        else { return nil }
         let number = Int(truncatingIfNeeded: tag >> 3)
         switch tag & 7 {
         case 0: return (number, .number(value))
         case 2: return value <= UInt64(end - position) ? (number, .content(end: position + Int(value))) : nil
         default: return nil
         }
-    }
-
-    private mutating func varint(end: Int) -> UInt64? {
-        var value: UInt64 = 0
-        var shift: UInt64 = 0
-        while position < end, shift < 64 {
-            let byte = bytes[position]
-            position += 1
-            value |= UInt64(byte & 0x7f) << shift
-            if byte < 0x80 { return value }
-            shift += 7
-        }
-        return nil
     }
 }

@@ -3,24 +3,15 @@ internal import Primitives
 /// Protocol Buffers encoding for responses. Responses contain stored records unchanged, so they are assembled here
 /// without the message encoder.
 extension Array where Element == UInt8 {
-    mutating func appendVarint(_ value: UInt64) {
-        var rest = value
-        while rest >= 0x80 {
-            append(UInt8(truncatingIfNeeded: rest) | 0x80)
-            rest >>= 7
-        }
-        append(UInt8(truncatingIfNeeded: rest))
-    }
-
     mutating func appendField(_ number: UInt8, varint value: UInt64) {
         append(number << 3)
-        appendVarint(value)
+        append(varint: value)
     }
 
     /// Appends the tag and length of a length-delimited field. The caller appends the content.
     mutating func appendField(_ number: UInt8, contentByteCount: Int) {
         append(number << 3 | 2)
-        appendVarint(UInt64(contentByteCount))
+        append(varint: UInt64(contentByteCount))
     }
 
     mutating func appendField(_ number: UInt8, content: Bytes) {

@@ -55,7 +55,7 @@ package struct IndexFile: Sendable {
             offset += Self.headerByteCount + block.count
             block.removeAll(keepingCapacity: true)
         }
-        block.appendVarint(UInt64(bitPattern: compactedRevision))
+        block.append(varint: UInt64(bitPattern: compactedRevision))
         block += storeState
         try flush()
         try index.visit(from: [], to: nil) { (leaf, position) throws(DiskError) in
@@ -69,16 +69,16 @@ package struct IndexFile: Sendable {
 
     private static func encode(_ leaf: IndexNode, to block: inout Bytes) {
         func encode(_ change: KeyChange) {
-            block.appendVarint(UInt64(change.main))
-            block.appendVarint(change.subAndMarks)
+            block.append(varint: UInt64(change.main))
+            block.append(varint: change.subAndMarks)
         }
-        block.appendVarint(UInt64(leaf.count))
-        for position in 0..<leaf.count { block.appendVarint(UInt64(leaf.keys.range(of: position).count)) }
+        block.append(varint: UInt64(leaf.count))
+        for position in 0..<leaf.count { block.append(varint: UInt64(leaf.keys.range(of: position).count)) }
         block += leaf.keys.bytes
         for entry in leaf.entries {
-            block.appendVarint(UInt64(bitPattern: entry.createRevision))
-            block.appendVarint(UInt64(bitPattern: entry.version))
-            block.appendVarint(UInt64(entry.past.count))
+            block.append(varint: UInt64(bitPattern: entry.createRevision))
+            block.append(varint: UInt64(bitPattern: entry.version))
+            block.append(varint: UInt64(entry.past.count))
             for change in entry.past { encode(change) }
             encode(entry.newest)
         }
@@ -179,6 +179,6 @@ private struct BlockDecoder {
     mutating func number() -> UInt64? {
         var next = position
         defer { position = next }
-        return unsafe block.span.bytes.varint(at: &next)
+        return block.varint(at: &next)
     }
 }

@@ -89,14 +89,3 @@ extension RaftEntry {
         output += data
     }
 }
-
-extension Array where Element == UInt8 {
-    fileprivate mutating func append(varint value: UInt64) {
-        var rest = value
-        while rest >= 0x80 {
-            append(UInt8(truncatingIfNeeded: rest) | 0x80)
-            rest >>= 7
-        }
-        append(UInt8(truncatingIfNeeded: rest))
-    }
-}

@@ -101,17 +101,6 @@ struct FrameEncoder: ~Copyable {
     }
 }
 
-extension Array where Element == UInt8 {
-    fileprivate mutating func append(varint value: UInt64) {
-        var rest = value
-        while rest >= 0x80 {
-            append(UInt8(truncatingIfNeeded: rest) | 0x80)
-            rest >>= 7
-        }
-        append(UInt8(truncatingIfNeeded: rest))
-    }
-}
-
 /// The length field before a record: eight bytes, little-endian.
 ///
 ///     bits 0-55   length of the record, in bytes
@@ -158,45 +147,30 @@ enum RecordHead: Equatable {
     case record(byteCount: Int)
 
     init(_ bytes: ArraySlice<UInt8>) {
-        var rest = bytes
+        var position = 0
+        func nextByte() -> UInt8? {
+            guard position < bytes.count else { return nil }
+            defer { position += 1 }
+            return bytes[bytes.startIndex + position]
+        }
         for tag in [0x08, 0x10] as Bytes {
-            guard let first = rest.popFirst() else { self = .incomplete; return }
+            guard let first = nextByte() else { self = .incomplete; return }
             guard first == tag else { self = .malformed; return }
-            guard case .value = Varint(takenFrom: &rest) else {
-                self = rest.isEmpty ? .incomplete : .malformed
+            guard unsafe bytes.span.bytes.varint(at: &position) != nil else {
+                self = position == bytes.count ? .incomplete : .malformed
                 return
             }
         }
-        let headByteCount = bytes.count - rest.count
-        guard let next = rest.popFirst() else { self = .incomplete; return }
+        let headByteCount = position
+        guard let next = nextByte() else { self = .incomplete; return }
         // If the record has no data, the next byte is padding or belongs to the next frame.
         guard next == 0x1a else { self = .record(byteCount: headByteCount); return }
-        guard case .value(let dataByteCount) = Varint(takenFrom: &rest) else {
-            self = rest.isEmpty ? .incomplete : .malformed
+        guard let dataByteCount = unsafe bytes.span.bytes.varint(at: &position) else {
+            self = position == bytes.count ? .incomplete : .malformed
             return
         }
-        let start = bytes.count - rest.count
         guard dataByteCount < UInt64(1) << 56 else { self = .malformed; return }
-        self = .record(byteCount: start + Int(dataByteCount))
-    }
-}
-
-/// A protobuf varint.
-private enum Varint {
-    case value(UInt64)
-    case none
-
-    init(takenFrom bytes: inout ArraySlice<UInt8>) {
-        var value: UInt64 = 0
-        for position in 0..<10 {
-            guard let byte = bytes.popFirst() else { break }
-            value |= UInt64(byte & 0x7f) << UInt64(7 * position)
-            if byte < 0x80 {
-                self = .value(value)
-                return
-            }
-        }
-        self = .none
+        self = .record(byteCount: position + Int(dataByteCount))
     }
 }
 

@@ -90,17 +90,7 @@ private struct FieldReader {
     var isAtEnd: Bool { offset == message.count }
 
     /// Reads a variable-length integer. Returns nil if it is truncated or longer than ten bytes.
-    mutating func varint() -> UInt64? {
-        var value: UInt64 = 0
-        for shift in stride(from: UInt64(0), to: 70, by: 7) {
-            guard offset < message.count else { return nil }
-            let byte = message[offset]
-            offset += 1
-            value |= UInt64(byte & 0x7f) << shift
-            if byte < 0x80 { return value }
-        }
-        return nil
-    }
+    mutating func varint() -> UInt64? { message.varint(at: &offset) }
 
     /// Skips a number of bytes. Returns false if fewer remain.
     mutating func skip(_ byteCount: UInt64) -> Bool {
