@@ -139,6 +139,21 @@
     /// The shell sends a backend file that is older than the snapshot it belongs to (rule 11).
     case snapshotsOutdated
 
+    // MARK: Overload, space and statistics
+
+    /// The cost of a request that has ended still counts, so its lane fills up.
+    case admissionKeepsCharges
+    /// Waiting requests run in the order of their arrival, so a greedy client delays all others.
+    case queueIgnoresClients
+    /// A queue that one client has filled also rejects the others.
+    case fullQueueRejectsAll
+    /// A member that manages its space does not compact its history.
+    case spaceNeverCompacted
+    /// A member that has recovered its space keeps its NOSPACE alarm.
+    case spaceNeverDisarmed
+    /// The size of a prefix includes records that were replaced or deleted.
+    case usageKeepsReplacedRecords
+
     // MARK: Shutdown
 
     /// A leader ends without transferring its leadership, so the cluster needs an election.

@@ -161,6 +161,18 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case snapshotFileUnrecorded
     /// A restart removed incomplete snapshot files left by a crash.
     case snapshotLeftoversRemoved
+    /// A request waited, because its lane had no room.
+    case admissionQueued
+    /// A full queue accepted a request, because its client had less than an equal share.
+    case admissionQueuedBelowShare
+    /// A request was rejected, because its client had filled the queue.
+    case admissionRejected
+    /// A member compacted its history, because space was low.
+    case spaceCompacted
+    /// A member defragmented its backend on its own.
+    case spaceDefragmented
+    /// A member cleared its own NOSPACE alarm.
+    case spaceDisarmed
     /// A leader continued its shutdown although no other member had taken over.
     case shutdownTransferTimedOut
     /// A shutdown continued although calls were still in progress.

@@ -20,7 +20,8 @@ package struct KeyStatistics: Sendable {
         var response = PrefixesResponse()
         response.total = usage(of: request.prefix)
         response.recentMilliseconds = recentMilliseconds
-        var (position, stepCount): (Bytes?, Int) = (request.prefix, 0)
+        var position: Bytes? = request.prefix
+        var stepCount = 0
         while stepCount < Self.maxStepCount, let lower = position.take() {
             index.visit(from: lower, to: request.prefix.prefixEnd) { (leaf, offset) throws(Never) in
                 stepCount += 1
@@ -47,7 +48,8 @@ package struct KeyStatistics: Sendable {
     }
 
     private func usage(of prefix: Bytes) -> PrefixUsage {
-        var (sum, usage) = (KeyUsage(), PrefixUsage())
+        var sum = KeyUsage()
+        var usage = PrefixUsage()
         // Only leaves with recent writes, and the two at the bounds, are read.
         index.root.cover(from: prefix, to: prefix.prefixEnd) { subtree in
             guard subtree.lastRevision <= recentRevision else { return false }
@@ -59,9 +61,9 @@ package struct KeyStatistics: Sendable {
         }
         usage.prefix = prefix
         usage.keys = Int64(index.liveCount(from: prefix, to: prefix.prefixEnd))
-        (usage.liveBytes, usage.revisions, usage.totalBytes) = (
-            Int64(sum.liveByteCount), Int64(sum.recordCount), Int64(sum.byteCount)
-        )
+        usage.liveBytes = Int64(sum.liveByteCount)
+        usage.revisions = Int64(sum.recordCount)
+        usage.totalBytes = Int64(sum.byteCount)
         return usage
     }
 }
@@ -81,7 +83,8 @@ extension PrefixesRequest {
     /// The keys that the request examines. It needs the same permission as reading them.
     package var range: RangeRequest {
         var range = RangeRequest()
-        (range.key, range.rangeEnd) = (prefix.isEmpty ? [0] : prefix, prefix.prefixEnd ?? [0])
+        range.key = prefix.isEmpty ? [0] : prefix
+        range.rangeEnd = prefix.prefixEnd ?? [0]
         return range
     }
 }

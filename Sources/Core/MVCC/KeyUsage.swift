@@ -12,7 +12,8 @@ struct KeyUsage: Equatable {
 
     /// Adds a change of a key whose current record had this length.
     mutating func add(_ change: KeyChange, replacing oldByteCount: Int) {
-        liveByteCount += (change.isTombstone ? 0 : change.byteCount) - oldByteCount
+        liveByteCount += change.isTombstone ? 0 : change.byteCount
+        if !Canary.usageKeepsReplacedRecords.isChosen { liveByteCount -= oldByteCount }
         recordCount += 1
         byteCount += change.byteCount
         lastRevision = max(lastRevision, change.main)
@@ -53,11 +54,13 @@ extension IndexNode {
     func cover(from lower: Bytes?, to upper: Bytes?, subtree: (KeyUsage) -> Bool, entry: (IndexEntry) -> Void) {
         if lower == nil, upper == nil, subtree(usage) { return }
         if isLeaf {
-            let (first, end) = (lower.map { keys.search($0).index } ?? 0, upper.map { keys.search($0).index } ?? count)
+            let first = lower.map { keys.search($0).index } ?? 0
+            let end = upper.map { keys.search($0).index } ?? count
             for index in stride(from: first, to: end, by: 1) { entry(entries[index]) }
             return
         }
-        let (first, last) = (lower.map(childIndex) ?? 0, upper.map(childIndex) ?? count - 1)
+        let first = lower.map(childIndex) ?? 0
+        let last = upper.map(childIndex) ?? count - 1
         for index in stride(from: first, through: last, by: 1) {
             children[index].cover(
                 from: index == first ? lower : nil, to: index == last ? upper : nil, subtree: subtree, entry: entry)

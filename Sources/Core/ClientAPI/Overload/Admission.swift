@@ -1,9 +1,15 @@
 internal import Primitives
 
-/// Limits the total cost of the KV requests and password checks in progress. Further ones wait in a fair queue, or are rejected (docs/overload.md).
+/// Limits the total cost of the KV requests and password checks in progress (docs/overload.md).
 ///
-/// A cost is the estimated number of bytes that a request reads and writes. Each kind of request has a separate capacity, so
-/// that none of them waits for another kind.
+/// ```
+///            room in its lane                    end
+///  admit ──┬────────────────────> running ──────────────> ended
+///          ├──> waiting ──next──────^ └──end, nextExpired──^
+///          └──> rejected: the client has filled the queue
+/// ```
+/// A cost is the estimated number of bytes that a request reads and writes. Each kind of request has a lane with its own
+/// capacity and queue, so that none of them waits for another kind.
 package final class Admission {
     /// The kinds of requests. The raw value is the index of their lane.
     private enum Kind: Int, CaseIterable {
@@ -23,14 +29,52 @@ package final class Admission {
                 default: .write
                 }
         }
+
+        /// The member's capacity is divided by these numbers for the running and the waiting requests of this kind.
+        var divisors: (running: Int, waiting: Int) {
+            switch self {
+            case .read, .write, .readOnlyTxn, .largeReadOnlyTxn: (running: 4, waiting: 4)
+            case .list: (running: 1, waiting: 4)
+            // A password takes thousands of times as long as a small request. By default, 16 run and 4,000 can wait.
+            case .password: (running: 4096, waiting: 16)
+            }
+        }
     }
 
+    /// The running and the waiting requests of one kind.
     private struct Lane {
-        let capacity: Int
+        /// A single huge request is no overload: at least this many requests of any cost run at once.
+        private static let minRunningCount = 4
+
         var queue: FairQueue
-        var runningCost = 0
+        private let capacity: Int
+        private(set) var runningCost = 0
+
+        init(_ kind: Kind, memberCapacity: Int) {
+            capacity = max(1, memberCapacity / kind.divisors.running)
+            queue = FairQueue(maxByteCount: max(1, memberCapacity / kind.divisors.waiting))
+        }
 
         var hasRoom: Bool { runningCost < capacity }
+
+        /// Counts a request that starts, and returns the amount to pass to `release`.
+        mutating func charge(_ cost: Int) -> Int {
+            assertAlways(hasRoom, "a request starts only in a lane with room")
+            let charge = min(cost, max(1, capacity / Self.minRunningCount))
+            runningCost += charge
+            return charge
+        }
+
+        mutating func release(_ charge: Int) {
+            assertAlways(charge <= runningCost, "a request releases only its own charge")
+            runningCost -= charge
+        }
+    }
+
+    private struct RunningRequest {
+        let call: CallID
+        let lane: Int
+        let charge: Int
     }
 
     /// The cost of any call.
@@ -42,26 +86,19 @@ package final class Admission {
 
     /// The lanes, by the raw value of their `Kind`.
     private var lanes: [Lane]
-    /// The requests in progress, by `CallID.arrayIndex`.
-    private var running: [(call: CallID, lane: Int, cost: Int)?] = []
+    /// By `CallID.arrayIndex`.
+    private var running: [RunningRequest?] = []
     private let report: (_ client: String, _ totalCount: Int) -> Void
+    /// Earliest time of the next report, in nanoseconds of the monotonic clock.
     private var nextReport: UInt64 = 0
     package private(set) var rejectedCount = 0
 
-    /// - Parameter report: Receives the client of a rejected request, at most once per second.
+    /// - Parameters:
+    ///   - capacity: Total cost of the running lists, from which the other limits are derived.
+    ///   - report: Receives the client of a rejected request, at most once per second.
     init(capacity: Int, report: @escaping (String, Int) -> Void) {
         self.report = report
-        func lane(_ share: Int, queue: Int) -> Lane {
-            Lane(capacity: max(1, capacity / share), queue: FairQueue(maxByteCount: max(1, capacity / queue)))
-        }
-        lanes = Kind.allCases.map { kind in
-            switch kind {
-            case .read, .write, .readOnlyTxn, .largeReadOnlyTxn: lane(4, queue: 4)
-            case .list: lane(1, queue: 4)
-            // A password takes thousands of times as long as a small request. By default, 16 are in progress and 4,000 can wait.
-            case .password: lane(4096, queue: 16)
-            }
-        }
+        lanes = Kind.allCases.map { Lane($0, memberCapacity: capacity) }
     }
 
     package var waitingCount: Int { lanes.indices.reduce(0) { $0 + lanes[$1].queue.count } }
@@ -71,6 +108,8 @@ package final class Admission {
         call.arrayIndex < running.count && running[call.arrayIndex]?.call == call
     }
 
+    // MARK: Start and end
+
     /// Returns true if a request may be executed now. Otherwise `next` or `nextExpired` returns it later.
     ///
     /// - Parameter byteCount: Estimated number of bytes that it reads.
@@ -79,6 +118,7 @@ package final class Admission {
         _ call: CallID, _ method: EtcdMethod, _ message: RawSpan, byteCount: Int, isReadOnlyTxn: Bool = false,
         now: UInt64, client: () -> String
     ) throws(EtcdError) -> Bool {
+        // A request that `next` has returned is dispatched a second time.
         if isRunning(call) { return true }
         let cost = Self.callByteCount + message.byteCount + byteCount
         let lane = Kind(method, byteCount: byteCount, isReadOnlyTxn: isReadOnlyTxn).rawValue
@@ -89,27 +129,30 @@ package final class Admission {
         let request = FairQueue.Request(
             call: call, method: method, message: Bytes(copying: message), client: client(), cost: cost,
             deadline: now + Self.maxWaitNanoseconds)
-        if lanes[lane].queue.add(request) { return false }
-        countRejection(of: request, now: now)
-        throw .overloaded
+        guard lanes[lane].queue.add(request) else {
+            reached(.admissionRejected)
+            countRejection(of: request, now: now)
+            throw .overloaded
+        }
+        reached(.admissionQueued)
+        return false
     }
 
     private func start(_ call: CallID, in lane: Int, cost: Int) {
-        // A single huge request is no overload.
-        let cost = min(cost, max(1, lanes[lane].capacity / 4))
         while running.count <= call.arrayIndex { running.append(nil) }
-        running[call.arrayIndex] = (call, lane, cost)
-        lanes[lane].runningCost += cost
+        running[call.arrayIndex] = RunningRequest(call: call, lane: lane, charge: lanes[lane].charge(cost))
     }
 
     /// Handles the end of any call.
     func end(_ call: CallID) {
-        if isRunning(call), let (_, lane, cost) = running[call.arrayIndex].take() {
-            lanes[lane].runningCost -= cost
+        if isRunning(call), let request = running[call.arrayIndex].take() {
+            if !Canary.admissionKeepsCharges.isChosen { lanes[request.lane].release(request.charge) }
         } else if waitingCount > 0 {
             for lane in lanes.indices { lanes[lane].queue.remove(call) }
         }
     }
+
+    // MARK: Waiting requests
 
     /// Admits and returns the next waiting request; nil if there is no room for any.
     func next() -> FairQueue.Request? {
@@ -123,10 +166,13 @@ package final class Admission {
 
     /// Removes and returns a call that has waited too long.
     func nextExpired(now: UInt64) -> CallID? {
-        guard let request = lanes.compactMap(\.queue.oldest).first(where: { $0.deadline <= now }) else { return nil }
-        end(request.call)
-        countRejection(of: request, now: now)
-        return request.call
+        for lane in lanes.indices {
+            guard let request = lanes[lane].queue.oldest, request.deadline <= now else { continue }
+            lanes[lane].queue.remove(request.call)
+            countRejection(of: request, now: now)
+            return request.call
+        }
+        return nil
     }
 
     /// Time at which `next` or `nextExpired` has a result, in nanoseconds of the monotonic clock.

@@ -42,7 +42,8 @@ extension EtcdServices {
 
     private func estimatedByteCount(from key: Bytes, to rangeEnd: Bytes) -> Int {
         var range = RangeRequest()
-        (range.key, range.rangeEnd) = (key, rangeEnd)
+        range.key = key
+        range.rangeEnd = rangeEnd
         return node.mvcc.estimatedByteCount(of: range)
     }
 

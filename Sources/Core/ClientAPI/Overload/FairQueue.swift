@@ -27,9 +27,17 @@ struct FairQueue {
         static func < (left: Turn, right: Turn) -> Bool { (left.finish, left.number) < (right.finish, right.number) }
     }
 
+    /// A client with waiting requests.
+    private struct Client {
+        /// The virtual time at which its last request would end.
+        var finish = 0
+        /// Memory of its requests in bytes.
+        var byteCount = 0
+    }
+
     private let maxByteCount: Int
     private var requests: [CallID: Request] = [:]
-    private var clients: [String: (finish: Int, byteCount: Int)] = [:]
+    private var clients: [String: Client] = [:]
     /// The calls by turn and by arrival. Both can contain removed calls.
     private var turns = Heap<Turn>()
     private var arrivals = Deque<CallID>()
@@ -47,11 +55,17 @@ struct FairQueue {
 
     /// Returns false if there is no room for a request of this client.
     mutating func add(_ request: Request) -> Bool {
-        let client = clients[request.client] ?? (finish: 0, byteCount: 0)
-        guard byteCount < maxByteCount || client.byteCount * clients.count < maxByteCount else { return false }
-        let finish = max(client.finish, virtualTime) + request.cost
-        clients[request.client] = (finish, client.byteCount + request.byteCount)
-        requests[request.call] = request
+        var client = clients[request.client] ?? Client()
+        if byteCount >= maxByteCount {
+            let hasItsShare = client.byteCount * clients.count >= maxByteCount
+            guard !hasItsShare, !Canary.fullQueueRejectsAll.isChosen else { return false }
+            reached(.admissionQueuedBelowShare)
+        }
+        client.finish = max(client.finish, virtualTime) + request.cost
+        client.byteCount += request.byteCount
+        clients[request.client] = client
+        assertAlways(requests.updateValue(request, forKey: request.call) == nil, "a call has one waiting request")
+        let finish = Canary.queueIgnoresClients.isChosen ? 0 : client.finish
         turns.insert(Turn(finish: finish, number: addedCount, call: request.call))
         arrivals.append(request.call)
         addedCount += 1
@@ -66,9 +80,11 @@ struct FairQueue {
             virtualTime = turn.finish
             return remove(turn.call)
         }
+        assertAlways(requests.isEmpty, "every waiting request has a turn")
         return nil
     }
 
+    /// Removes and returns the request of a call; nil if it has none in this queue.
     @discardableResult
     mutating func remove(_ call: CallID) -> Request? {
         guard let request = requests.removeValue(forKey: call) else { return nil }
@@ -77,7 +93,10 @@ struct FairQueue {
         if clients[request.client]?.byteCount == 0 { clients[request.client] = nil }
         while let first = arrivals.first, requests[first] == nil { arrivals.removeFirst() }
         if turns.count > 2 * count { turns = Heap(turns.unordered.filter { requests[$0.call] != nil }) }
-        if count == 0 { virtualTime = 0 }
+        if count == 0 {
+            assertAlways(byteCount == 0 && clients.isEmpty, "an empty queue counts no memory and no client")
+            virtualTime = 0
+        }
         return request
     }
 }

@@ -18,7 +18,10 @@ struct LeaderlessRequests {
 
     /// Counts a request, and returns whether it may wait.
     mutating func admit(byteCount requestByteCount: Int, now: UInt64) -> Bool {
-        if now >= periodEnd { (periodEnd, byteCount) = (now + timeoutNanoseconds, 0) }
+        if now >= periodEnd {
+            periodEnd = now + timeoutNanoseconds
+            byteCount = 0
+        }
         guard requestByteCount <= Self.smallByteCount || byteCount < Self.maxByteCount else { return false }
         byteCount += requestByteCount
         return true

@@ -6,6 +6,12 @@ package import Primitives
 
 /// Serves statistics of prefixes. It remembers the revisions of the last minute, which determine the rates of writes.
 package final class Statistics: Component {
+    /// The revision that was current at a time in nanoseconds of the monotonic clock.
+    private struct Sample {
+        let time: UInt64
+        let revision: Int64
+    }
+
     private static let sampleNanoseconds: UInt64 = 10_000_000_000
     private static let windowNanoseconds: UInt64 = 60_000_000_000
     /// Maximum number of requests in progress. Each has a snapshot of the index.
@@ -13,17 +19,19 @@ package final class Statistics: Component {
 
     private let state: NodeState
     /// Oldest first; never empty.
-    private var samples: Deque<(time: UInt64, revision: Int64)>
+    private var samples: Deque<Sample>
     private var jobCount = 0
 
     init(_ state: NodeState) {
         self.state = state
-        samples = [(state.now, state.mvcc.currentRevision)]
+        samples = [Sample(time: state.now, revision: state.mvcc.currentRevision)]
     }
 
     package var current: KeyStatistics {
-        state.mvcc.statistics(
-            since: samples[0].revision, milliseconds: max(1, Int64((state.now - samples[0].time) / 1_000_000)))
+        let oldest = samples[0]
+        assertAlways(oldest.revision <= state.mvcc.currentRevision, "revisions never decrease")
+        return state.mvcc.statistics(
+            since: oldest.revision, milliseconds: max(1, Int64((state.now - oldest.time) / 1_000_000)))
     }
 
     /// Responds with the statistics of this member, like a serializable read.
@@ -35,13 +43,14 @@ package final class Statistics: Component {
     }
 
     func computed(_ token: RequestToken, _ response: EncodedResponse) {
+        assertAlways(jobCount > 0, "every result has a job")
         jobCount -= 1
         state.respond(token, .success(response))
     }
 
     func step() {
         guard state.now - samples[samples.count - 1].time >= Self.sampleNanoseconds else { return }
-        samples.append((state.now, state.mvcc.currentRevision))
+        samples.append(Sample(time: state.now, revision: state.mvcc.currentRevision))
         while samples.count > 1, state.now - samples[1].time >= Self.windowNanoseconds { samples.removeFirst() }
     }
 }

@@ -24,11 +24,29 @@ package struct SpaceSettings: Equatable, Sendable {
 ///
 /// Each member decides for its own file. Compactions and changes of alarms go through the log like those of a client.
 final class SpaceManager: Component {
-    private static let second: UInt64 = 1_000_000_000
-    /// Percentages of the quota without its reserve: from the first on space is low, and below the second an alarm is cleared.
+    /// Free space that a defragmentation could not remove. It does not count until `retryTime`.
+    private struct Residue {
+        /// The least free space since that defragmentation began.
+        var byteCount: Int
+        /// In nanoseconds of the monotonic clock.
+        let retryTime: UInt64
+    }
+
+    private static let checkIntervalNanoseconds: UInt64 = 1_000_000_000
+    private static let warningIntervalNanoseconds: UInt64 = 60_000_000_000
+    /// Pause after a compaction, each of which reads all records.
+    private static let compactionPauseNanoseconds: UInt64 = 5_000_000_000
+    private static let defragmentationRetryNanoseconds: UInt64 = 60_000_000_000
+
+    // Percentages of the quota without its reserve.
+    /// From this size on, space is low.
     private static let lowPercent = 80
+    /// Below this size, an alarm is cleared.
     private static let disarmPercent = 90
-    /// Free space in bytes that is worth a defragmentation, unless the quota is small.
+    /// A file with less space in use does not grow, and a compaction would not make it smaller.
+    private static let minCompactedPercent = 50
+    /// Free space that is worth a defragmentation: this percentage, or this number of bytes if it is less.
+    private static let minFreePercent = 5
     private static let minFreeByteCount = 64 << 20
 
     private let state: NodeState
@@ -41,15 +59,16 @@ final class SpaceManager: Component {
     private var nextCheck: UInt64 = 0
     private var nextWarning: UInt64 = 0
     private var nextCompaction: UInt64 = 0
-    /// The least free space in bytes since the last defragmentation, which could not remove it, and the time of another attempt.
-    private var residue: (byteCount: Int, retryTime: UInt64) = (0, 0)
-    private var isProposing = false
+    private var residue: Residue?
+    /// The event that reports the success of the proposal in flight; nil if there is none.
+    private var proposed: NodeEvent?
 
     init(_ state: NodeState, proposals: Proposals, defragmentation: Defragmentation) {
         self.state = state
         self.proposals = proposals
         self.defragmentation = defragmentation
         settings = state.settings.space
+        assertAlways((0..<100).contains(settings.reservePercent), "the reserve is a part of the quota")
         limit = Int(state.applier.settings.quota.limitByteCount ?? .max) / 100 * (100 - settings.reservePercent)
     }
 
@@ -58,32 +77,35 @@ final class SpaceManager: Component {
 
     func step() {
         guard state.now >= nextCheck else { return }
-        nextCheck = state.now + Self.second
-        let byteCount = state.applier.settings.quota.byteCount(of: state.store)
-        if byteCount >= limit / 100 * Self.lowPercent {
+        nextCheck = state.now + Self.checkIntervalNanoseconds
+        let usedByteCount = state.applier.settings.quota.byteCount(of: state.store)
+        if usedByteCount >= byteCount(percent: Self.lowPercent) {
             warn()
             compact()
         }
         defragment()
-        if settings.disarmsAlarm, byteCount < limit / 100 * Self.disarmPercent { disarm() }
+        if usedByteCount < byteCount(percent: Self.disarmPercent) { disarm() }
     }
+
+    private func byteCount(percent: Int) -> Int { limit / 100 * percent }
+
+    // MARK: Remedies
 
     private func warn() {
         guard state.now >= nextWarning else { return }
-        nextWarning = state.now + 60 * Self.second
+        nextWarning = state.now + Self.warningIntervalNanoseconds
         state.emit(.event(.spaceIsLow))
     }
 
     private func compact() {
-        // Each compaction reads all records.
-        if state.mvcc.hasPendingCompaction { nextCompaction = state.now + 5 * Self.second }
+        guard settings.retainedRevisionCount > 0, !Canary.spaceNeverCompacted.isChosen else { return }
+        if state.mvcc.hasPendingCompaction { nextCompaction = state.now + Self.compactionPauseNanoseconds }
         var request = CompactionRequest()
         request.revision = state.mvcc.currentRevision - settings.retainedRevisionCount
-        // A large file with much free space does not grow, and a compaction would not make it smaller.
-        guard settings.retainedRevisionCount > 0, state.now >= nextCompaction,
-            request.revision > max(0, state.mvcc.compactedRevision),
-            state.store.sizeInUseByteCount >= limit / 2
+        guard state.now >= nextCompaction, request.revision > max(0, state.mvcc.compactedRevision),
+            state.store.sizeInUseByteCount >= byteCount(percent: Self.minCompactedPercent)
         else { return }
+        reached(.spaceCompacted)
         propose(Proposal(.compaction, request), reporting: .compactedForSpace(revision: request.revision))
     }
 
@@ -91,28 +113,38 @@ final class SpaceManager: Component {
         guard settings.defragmentationPercent > 0, !defragmentation.isRunning, !state.mvcc.hasPendingCompaction else {
             return
         }
-        let free = state.store.sizeByteCount - state.store.sizeInUseByteCount
-        residue.byteCount = state.now < residue.retryTime ? min(residue.byteCount, free) : 0
-        guard free >= state.store.sizeByteCount / 100 * settings.defragmentationPercent,
-            free - residue.byteCount > min(Self.minFreeByteCount, limit / 20)
+        let freeByteCount = state.store.sizeByteCount - state.store.sizeInUseByteCount
+        if let old = residue {
+            residue?.byteCount = min(old.byteCount, freeByteCount)
+            if state.now >= old.retryTime { residue = nil }
+        }
+        let worthwhileByteCount = min(Self.minFreeByteCount, byteCount(percent: Self.minFreePercent))
+        guard freeByteCount >= state.store.sizeByteCount / 100 * settings.defragmentationPercent,
+            freeByteCount - (residue?.byteCount ?? 0) > worthwhileByteCount
         else { return }
-        residue = (free, state.now + 60 * Self.second)
+        reached(.spaceDefragmented)
+        residue = Residue(byteCount: freeByteCount, retryTime: state.now + Self.defragmentationRetryNanoseconds)
         defragmentation.begin()
     }
 
     private func disarm() {
-        guard state.applier.alarms.alarms(of: .noSpace).contains(where: { $0.memberID == state.memberID.rawValue })
+        guard settings.disarmsAlarm, !Canary.spaceNeverDisarmed.isChosen,
+            state.applier.alarms.alarms(of: .noSpace).contains(where: { $0.memberID == state.memberID.rawValue })
         else { return }
+        reached(.spaceDisarmed)
         var request = AlarmRequest()
-        (request.action, request.memberID, request.alarm) = (.deactivate, state.memberID.rawValue, .noSpace)
+        request.action = .deactivate
+        request.memberID = state.memberID.rawValue
+        request.alarm = .noSpace
         propose(Proposal(.alarm, request), reporting: .disarmedNoSpace)
     }
 
+    /// Proposes a remedy unless another one is in flight. A later check repeats a remedy that is still necessary.
     private func propose(_ proposal: Proposal, reporting event: NodeEvent) {
-        guard !isProposing else { return }
-        isProposing = true
+        guard proposed == nil else { return }
+        proposed = event
         proposals.propose(proposal) { [unowned self] result in
-            isProposing = false
+            guard let event = proposed.take() else { unreachable("a proposal is completed once") }
             if case .success = result { state.emit(.event(event)) }
         }
     }

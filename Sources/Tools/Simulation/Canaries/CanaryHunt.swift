@@ -95,6 +95,10 @@ package struct CanaryHunt: Sendable {
             case .receivedFilesUnchecked:
                 Self(.cluster, 10, "\(Self.manySnapshots),members=3,disks.damaged-snapshots=50,requests=2000")
             case .segmentsRemovedEarly: Self(.cluster, 10, Self.smallLogs)
+            case .admissionKeepsCharges, .queueIgnoresClients, .fullQueueRejectsAll, .spaceNeverCompacted,
+                .spaceNeverDisarmed:
+                Self(.overload, 10)
+            case .usageKeepsReplacedRecords: Self(.cluster, 10)
             case .shutdownKeepsLeadership, .shutdownKeepsStreams, .shutdownSkipsCommit: Self(.cluster, 10)
             case .shutdownWaitsForDisk:
                 Self(.cluster, 20, "faults.shutdown=60,faults.hung-disk=60,fault-nanoseconds=10000000000")
