@@ -4,7 +4,8 @@ import PackageDescription
 // Targets are listed from the lowest layer to the highest, and may depend only on targets above them in this list.
 // docs/architecture.md explains the layers; Scripts/check enforces the order and the imports.
 
-/// Coverage for libFuzzer. `Fuzz/run` optimizes only this package, so that a build takes minutes less than a release build.
+/// Coverage for libFuzzer. `Fuzz/run` optimizes only this package, so that a build takes minutes less than a release
+/// build.
 let fuzzing = SwiftSetting.unsafeFlags(["-O", "-gline-tables-only", "-sanitize=fuzzer"], .when(traits: ["Fuzzing"]))
 
 let settings: [SwiftSetting] = [
@@ -29,7 +30,8 @@ let testSettings: [SwiftSetting] = [
     .treatAllWarnings(as: .error),
 ]
 
-/// The archives of the gRPC core and of the libraries that only it uses. A shared core needs 10 to 20 % more CPU time per call.
+/// The archives of the gRPC core and of the libraries that only it uses. A shared core needs 10 to 20 % more CPU time
+/// per call.
 let gRPCArchives: [LinkerSetting] = {
     let abseil = [
         "bad_optional_access", "bad_variant_access", "base", "city", "civil_time", "cord", "cord_internal",

@@ -40,7 +40,8 @@ import Testing
         #expect(try deep.state() == shallow.state())
     }
 
-    /// etcd 3.7 keeps such fields of a client's request. Here the transaction, its operation and its put each end with one.
+    /// etcd 3.7 keeps such fields of a client's request. Here the transaction, its operation and its put each end with
+    /// one.
     @Test(arguments: [0, 130]) func fieldsWithAnotherWireTypeAreSkipped(depth: Int) throws {
         let fixture = try ApplyFixture()
         let txn: Bytes = [0x12, 12, 0x12, 8, 0x0A, 1, 0x6B, 0x12, 1, 0x76, 0x08, 1, 0x20, 1, 0x10, 1]

@@ -30,7 +30,8 @@ final class Mailbox<Value: Sendable>: Sendable {
 }
 
 extension Poller {
-    /// Polls until a condition holds. A lost event fails the test, because the condition is not checked after the deadline.
+    /// Polls until a condition holds. A lost event fails the test, because the condition is not checked after the
+    /// deadline.
     func run(sourceLocation: SourceLocation = #_sourceLocation, until condition: () -> Bool) throws {
         let deadline = Self.time() + patienceNanoseconds
         while !condition() {

@@ -58,7 +58,8 @@ extension EtcdMethod {
         }
     }
 
-    /// Chooses a method. Streams and locks have the most state, and writes cause their events, so these are more frequent.
+    /// Chooses a method. Streams and locks have the most state, and writes cause their events, so these are more
+    /// frequent.
     init(_ choices: Choices) {
         let frequent: [Self] = [
             .range, .put, .txn, .watch, .watch, .leaseKeepAlive, .leaseGrant, .lock, .campaign, .observe, .rangeStream,

@@ -27,8 +27,8 @@ let validCertificateFiles: CertificateFiles = {
 
 private let valid: Certificates? = try? Certificates(validCertificateFiles)
 
-/// Parses the input as a file of the operator or as the certificates of any client. The first byte selects the kind of data.
-/// All errors are valid results.
+/// Parses the input as a file of the operator or as the certificates of any client. The first byte selects the kind of
+/// data. All errors are valid results.
 func fuzzCertificates(_ data: Bytes) {
     guard let kind = data.first, let valid, let identity = valid.server else { return }
     let bytes = Bytes(data.dropFirst())

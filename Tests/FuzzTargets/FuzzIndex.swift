@@ -15,7 +15,8 @@ private final class NoLeases: LeaseAttachments {
     func detach(key: Bytes, from lease: LeaseID) {}
 }
 
-/// A database whose index has several leaves, earlier changes and deletions, and the contents of the blocks of its index file.
+/// A database whose index has several leaves, earlier changes and deletions, and the contents of the blocks of its
+/// index file.
 private let valid: (database: Bytes, blocks: [Bytes]) = {
     let disk = SimulatedDisk()
     do {
@@ -42,7 +43,8 @@ private let valid: (database: Bytes, blocks: [Bytes]) = {
 
 /// Opens a store with a changed index file, and then reads, writes and compacts all keys.
 ///
-/// Most inputs have valid checksums, because the fuzzer would not find them. Such a file may cause errors, but no crash.
+/// Most inputs have valid checksums, because the fuzzer would not find them. Such a file may cause errors, but no
+/// crash.
 func fuzzIndex(_ choices: Choices, _ traffic: Traffic) {
     let disk = SimulatedDisk()
     disk.place(valid.database, at: path)

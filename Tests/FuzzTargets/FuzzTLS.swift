@@ -56,7 +56,8 @@ private struct TLSContexts {
         return template.dropLast().map { UInt8($0) }.text
     }
 
-    /// A self-signed certificate. Signatures with Ed25519 have a constant length, so an input always damages the same fields.
+    /// A self-signed certificate. Signatures with Ed25519 have a constant length, so an input always damages the same
+    /// fields.
     private static let certificate = """
         -----BEGIN CERTIFICATE-----
         MIIBRTCB+KADAgECAhRkrTZ1z/eZpE9bS7fHtgbdqWR9ZzAFBgMrZXAwDzENMAsG
@@ -205,7 +206,8 @@ private final class TLSLink {
     private var isDisturbed = false
 
     private static let byteCounts = [1, 0, 2, 5, 100, 4096, 16_383, 16_384, 16_385, 65_536]
-    /// Plaintext records: `close_notify`, a warning, a fatal alert, ChangeCipherSpec, HelloRequest, no data, and a header only.
+    /// Plaintext records: `close_notify`, a warning, a fatal alert, ChangeCipherSpec, HelloRequest, no data, and a
+    /// header only.
     private static let records: [Bytes] = [
         [21, 3, 3, 0, 2, 1, 0], [21, 3, 3, 0, 2, 1, 90], [21, 3, 3, 0, 2, 2, 40], [20, 3, 3, 0, 1, 1],
         [22, 3, 3, 0, 4, 0, 0, 0, 0], [22, 3, 3, 0, 0], [23, 3, 3, 0, 0], [23, 3, 3, 0x40, 0], [23, 3, 3, 0xff, 0xff],

@@ -1,7 +1,8 @@
 import EtcdMessages
 import Primitives
 
-/// Creates messages from their schema. Names, keys and numbers come from small sets, so that requests refer to each other.
+/// Creates messages from their schema. Names, keys and numbers come from small sets, so that requests refer to each
+/// other.
 struct MessageGenerator {
     let choices: Choices
     var memberIDs: [UInt64] = [1]

@@ -15,7 +15,8 @@ final class TestServer: Sendable {
         let port: UInt16
     }
 
-    /// The core moves the bytes of all its clients only while some thread polls it. Tests often wait for the server instead.
+    /// The core moves the bytes of all its clients only while some thread polls it. Tests often wait for the server
+    /// instead.
     private static let drivesClients: Bool = {
         runOnThread {
             let idle = GRPCClientChannel(ListenAddress(host: "127.0.0.1", port: 1))

@@ -59,7 +59,8 @@ import Testing
         for connection in connections { #expect(connection.readToEnd() != nil) }
     }
 
-    /// Opens 10,000 streams, resets each at once, and returns the duration of the slowest of 20 calls on another connection.
+    /// Opens 10,000 streams, resets each at once, and returns the duration of the slowest of 20 calls on another
+    /// connection.
     private func slowestCallDuringFlood(_ server: TestServer, _ client: GRPCClientChannel) -> Duration {
         let path = TestMethod.echo.path
         let flood = RawConnection(port: server.port)

@@ -76,7 +76,8 @@ import Testing
         #expect(harness.receive(frame).next == .input)
     }
 
-    /// The core would drop the data without returning its window, and the connection would wait for that window for ever.
+    /// The core would drop the data without returning its window, and the connection would wait for that window for
+    /// ever.
     @Test func dataAboveTheWindowOfAStreamResetsIt() {
         let harness = Harness()
         harness.connect(.http, stream: 1)

@@ -19,8 +19,9 @@ final class Mutexed<Value: Sendable>: Sendable {
     func update<Result: Sendable>(_ body: (inout Value) -> Result) -> Result { mutex.withLock { body(&$0) } }
 }
 
-/// A server without a member. It responds to `/version` immediately, and to `/health` when the test calls for it. The body
-/// of `/echo` is returned, and the response of `/stream` ends with the connection. The test sends the parts of responses to `/parts`.
+/// A server without a member. It responds to `/version` immediately, and to `/health` when the test calls for it. The
+/// body of `/echo` is returned, and the response of `/stream` ends with the connection. The test sends the parts of
+/// responses to `/parts`.
 final class TestServer {
     let http: HTTPServer
     let port: UInt16

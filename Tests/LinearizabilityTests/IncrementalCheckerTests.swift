@@ -4,8 +4,8 @@ import Linearizability
 import Primitives
 import Testing
 
-/// Compares `IncrementalChecker`, which knows the request that created each revision, with the checker that must search for
-/// it.
+/// Compares `IncrementalChecker`, which knows the request that created each revision, with the checker that must search
+/// for it.
 @Suite struct IncrementalCheckerTests {
     private struct Event {
         enum Kind {
@@ -101,8 +101,8 @@ import Testing
         }
     }
 
-    /// Valid histories and histories with an error. `IncrementalChecker` must find every error that the checker finds. It
-    /// finds more, because it knows when each revision was created and which revisions clients had received before.
+    /// Valid histories and histories with an error. `IncrementalChecker` must find every error that the checker finds.
+    /// It finds more, because it knows when each revision was created and which revisions clients had received before.
     @Test func errorsFoundByTheSearchAreDetected() {
         var entropy = SeededEntropy(seed: 12)
         var counts = [true: 0, false: 0]

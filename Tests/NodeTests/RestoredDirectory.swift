@@ -8,8 +8,8 @@ import Snapshots
 import Store
 import WriteAheadLog
 
-/// The data directory that `etcdutl snapshot restore` makes: the store of an old cluster with new members, and a new log. The
-/// `meta` bucket keeps the old cluster's `confState` (etcd v3.6 `etcdutl/snapshot/v3_snapshot.go`).
+/// The data directory that `etcdutl snapshot restore` makes: the store of an old cluster with new members, and a new
+/// log. The `meta` bucket keeps the old cluster's `confState` (etcd v3.6 `etcdutl/snapshot/v3_snapshot.go`).
 struct RestoredDirectory {
     let members: ClusterBootstrap
 
@@ -22,7 +22,8 @@ struct RestoredDirectory {
             })
     }
 
-    /// Restores the store of `source` as the data directory of the member at `position`, or of a member outside the cluster.
+    /// Restores the store of `source` as the data directory of the member at `position`, or of a member outside the
+    /// cluster.
     func disk(from source: TestMember, position: Int = 0, outsider: MemberID? = nil) throws -> SimulatedDisk {
         source.commit()
         let disk = source.crashed()

@@ -104,8 +104,8 @@ package final class RawConnection {
         }
     }
 
-    /// Reads until the data ends with these bytes, and returns all of it. Returns nil if the connection ends before or the timeout
-    /// expires.
+    /// Reads until the data ends with these bytes, and returns all of it. Returns nil if the connection ends before or
+    /// the timeout expires.
     package func read(until end: some Collection<UInt8>, withinMilliseconds milliseconds: Int32 = 10_000) -> String? {
         while !unread.suffix(end.count).elementsEqual(end) {
             guard readMore(milliseconds) == .some(true) else { return nil }

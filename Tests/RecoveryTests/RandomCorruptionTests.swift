@@ -78,7 +78,8 @@ import Testing
         #expect(counts[.rejected, default: 0] > 100 && counts[.harmless, default: 0] > 50, "\(counts)")
     }
 
-    /// The database of a real etcd has no page checksums. The check must still name it whenever a member does not start.
+    /// The database of a real etcd has no page checksums. The check must still name it whenever a member does not
+    /// start.
     @Test func aDatabaseWithoutChecksumsIsNamed() throws {
         let sample = try Sample()
         sample.disk.lose("/data/member/snap/db.checksums")

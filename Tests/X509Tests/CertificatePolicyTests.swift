@@ -34,7 +34,8 @@ import Testing
         #expect(text.contains("aaa") && text.count < 1000)
     }
 
-    /// With the exponent 1, anybody could sign the handshake. The same rule rejects an even one, whose encoding has the usual length.
+    /// With the exponent 1, anybody could sign the handshake. The same rule rejects an even one, whose encoding has the
+    /// usual length.
     @Test func exponentOfTheLeaf() {
         let leaf = TestCertificate("leaf").with { $0.key = TestKey("RSA", "rsa_keygen_bits", "1024") }.signed(by: root)
         let policy = CertificatePolicy(clientAuthorities: nil, serverAuthorities: nil)

@@ -3,8 +3,8 @@ package import Primitives
 /// A transaction of any depth, whose nested transactions are elements of one array.
 ///
 /// A `TxnRequest` is decoded, checked, executed and released recursively, so its depth has a limit
-/// (`Limits.maxMessageDepth`). An etcd member with a larger `--max-txn-ops` proposes deeper transactions, and all members must
-/// apply them. This type reduces such a transaction to requests without nesting, and never recurses.
+/// (`Limits.maxMessageDepth`). An etcd member with a larger `--max-txn-ops` proposes deeper transactions, and all
+/// members must apply them. This type reduces such a transaction to requests without nesting, and never recurses.
 package struct FlatTxn {
     private enum Step {
         /// An operation that is not a transaction.
@@ -32,8 +32,8 @@ package struct FlatTxn {
         return (reader.txn, request)
     }
 
-    /// All compares, and the operations of all branches. This request needs the same permissions as the transaction, and an
-    /// alarm rejects both or neither. It must not be executed.
+    /// All compares, and the operations of all branches. This request needs the same permissions as the transaction,
+    /// and an alarm rejects both or neither. It must not be executed.
     private var union: TxnRequest {
         var request = TxnRequest()
         for node in nodes {
@@ -43,8 +43,8 @@ package struct FlatTxn {
         return request
     }
 
-    /// Returns a request without compares that has the operations of the chosen branches, in execution order. It has the same
-    /// effect as the transaction, but another response.
+    /// Returns a request without compares that has the operations of the chosen branches, in execution order. It has
+    /// the same effect as the transaction, but another response.
     ///
     /// - Parameter succeeds: Evaluates the compares of one transaction.
     package func chosenOperations<Failure>(where succeeds: ([Compare]) throws(Failure) -> Bool) throws(Failure)

@@ -29,8 +29,8 @@ struct MessageScan: Equatable {
 /// - Each non-repeated field occurs at most once, and each `oneof` has at most one field.
 /// - Tags and lengths have at most five bytes, booleans one byte.
 ///
-/// protobuf-c interprets such bytes like gogo (etcd up to 3.6), so it can unpack them without changes. The order of fields,
-/// explicit default values and padded varints are irrelevant.
+/// protobuf-c interprets such bytes like gogo (etcd up to 3.6), so it can unpack them without changes. The order of
+/// fields, explicit default values and padded varints are irrelevant.
 @safe
 struct MessageScanner: ~Copyable {
     /// A message that is being scanned.

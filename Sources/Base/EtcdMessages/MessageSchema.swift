@@ -22,8 +22,8 @@ package struct MessageSchema: @unchecked Sendable {
         unsafe String(cString: descriptor.pointee.name)
     }
 
-    /// Whether etcd declares a field as `string`. protobuf-c cannot store a string that contains a NUL, so its field has
-    /// the kind `bytes`.
+    /// Whether etcd declares a field as `string`. protobuf-c cannot store a string that contains a NUL, so its field
+    /// has the kind `bytes`.
     package func isText(_ field: FieldSchema) -> Bool {
         textFields.contains("\(fullName).\(field.name)")
     }

@@ -46,14 +46,15 @@ package struct HTTPEndpoint: Hashable, Sendable {
 
     /// Returns the file for the text between a URL's `//` and its query; nil if an escape is malformed.
     ///
-    /// As in etcd, it consists of host, port and path. The text before an @ is user information, so no URL names an abstract socket.
+    /// As in etcd, it consists of host, port and path. The text before an @ is user information, so no URL names an
+    /// abstract socket.
     package static func socketPath(_ text: Substring) -> String? {
         let start = text.prefix { $0 != "/" }.lastIndex(of: "@").map(text.index(after:)) ?? text.startIndex
         return PercentEncoding.decode(ArraySlice(text[start...].utf8))
     }
 
-    /// Returns the host, without brackets but with its percent escapes, and the port. As in Go, the port may be missing or
-    /// empty.
+    /// Returns the host, without brackets but with its percent escapes, and the port. As in Go, the port may be missing
+    /// or empty.
     private static func split(_ authority: Substring, defaultPort: Int) -> (Substring, Int)? {
         if authority.first == "[" {
             guard let end = authority.firstIndex(of: "]") else { return nil }

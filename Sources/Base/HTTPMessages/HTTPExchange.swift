@@ -8,8 +8,8 @@ package struct HTTPExchange: Sendable {
     package enum Part: Sendable {
         /// A complete response. No other part may precede or follow it.
         case response(HTTPResponse)
-        /// Part of a body of unknown length. The first one follows a head with these fields and the status 200. The next part
-        /// may be sent after `Event.accepted`.
+        /// Part of a body of unknown length. The first one follows a head with these fields and the status 200. The
+        /// next part may be sent after `Event.accepted`.
         case chunk(Bytes, fields: [HTTPField])
         /// The end of the body, with its last chunk.
         case end(Bytes)

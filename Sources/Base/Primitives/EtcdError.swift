@@ -47,8 +47,8 @@ extension EtcdError {
     package static let requestTooLarge = EtcdError(.invalidArgument, "etcdserver: request is too large")
     /// etcd sends this error without its code, so clients receive `Unknown` (etcd v3.6 `v3rpc/util.go`).
     package static let tooManyRequests = EtcdError(.unknown, "etcdserver: too many requests")
-    /// The rejection of a request that was not executed. Transports add `retryDelaySeconds`. etcd's clients know this code and text
-    /// (etcd v3.6 `api/v3rpc/rpctypes/error.go`).
+    /// The rejection of a request that was not executed. Transports add `retryDelaySeconds`. etcd's clients know this
+    /// code and text (etcd v3.6 `api/v3rpc/rpctypes/error.go`).
     package static let overloaded = EtcdError(.resourceExhausted, "etcdserver: too many requests")
     package static let retryDelaySeconds = 1
     package static let rootUserNotExist = EtcdError(.failedPrecondition, "etcdserver: root user does not exist")

@@ -26,8 +26,8 @@ extension JSONValue {
         return value
     }
 
-    /// Parses the next value of a sequence, like Go's `json.Decoder`, and advances `position` to its end. Returns nil if
-    /// only white space is left.
+    /// Parses the next value of a sequence, like Go's `json.Decoder`, and advances `position` to its end. Returns nil
+    /// if only white space is left.
     ///
     /// Text that is not Unicode is an error, as in protobuf's JSON decoder.
     package static func parseNext(

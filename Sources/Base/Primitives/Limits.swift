@@ -10,9 +10,10 @@ package enum Limits {
     /// Maximum nesting depth of messages in a client's request, including the request itself. It limits the recursion
     /// of protobuf-c; etcd has no such limit.
     ///
-    /// It permits every transaction that etcd accepts by default. For a nested transaction, etcd subtracts the operations
-    /// of the outer one from `maxTxnOperations` (v3.6 `server/etcdserver/api/v3rpc/key.go`). The deepest request therefore
-    /// consists of 128 nested transactions and an empty one, with two messages each. Log entries can be deeper (`FlatTxn`).
+    /// It permits every transaction that etcd accepts by default. For a nested transaction, etcd subtracts the
+    /// operations of the outer one from `maxTxnOperations` (v3.6 `server/etcdserver/api/v3rpc/key.go`). The deepest
+    /// request therefore consists of 128 nested transactions and an empty one, with two messages each. Log entries can
+    /// be deeper (`FlatTxn`).
     package static let maxMessageDepth = 2 * maxTxnOperations + 2
     /// Maximum time to live of a lease in seconds.
     package static let maxLeaseTTLSeconds: Int64 = 9_000_000_000

@@ -32,8 +32,8 @@ extension Revision {
 
     /// Returns the key of this revision's record in the `key` bucket.
     package func bucketKey(isTombstone: Bool = false) -> Bytes {
-        // In Swift 6.3, `init(repeating:count:)` and `init(unsafeUninitializedCapacity:)` look up the array's type at run
-        // time. Copying from the stack is faster.
+        // In Swift 6.3, `init(repeating:count:)` and `init(unsafeUninitializedCapacity:)` look up the array's type at
+        // run time. Copying from the stack is faster.
         unsafe withUnsafeTemporaryAllocation(byteCount: Self.tombstoneKeyByteCount, alignment: 8) { buffer in
             unsafe buffer.storeBytes(of: main.bigEndian, as: Int64.self)
             unsafe buffer[8] = Self.separator

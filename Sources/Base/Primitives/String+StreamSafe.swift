@@ -2,11 +2,11 @@ extension String {
     /// Maximum number of consecutive combining marks in the Stream-Safe Text Format.
     private static let maxMarkCount = 30
 
-    /// The text with a combining grapheme joiner after every 30 consecutive combining marks (Unicode UAX #15, section 13).
-    /// No text of a natural language changes.
+    /// The text with a combining grapheme joiner after every 30 consecutive combining marks (Unicode UAX #15, section
+    /// 13). No text of a natural language changes.
     ///
-    /// Required for text from outside. Swift normalizes strings to compare or hash them, which takes quadratic time in the
-    /// length of such a sequence: seconds for 40 kB.
+    /// Required for text from outside. Swift normalizes strings to compare or hash them, which takes quadratic time in
+    /// the length of such a sequence: seconds for 40 kB.
     package var streamSafe: String {
         guard utf8.count > Self.maxMarkCount, utf8.contains(where: { $0 >= 0x80 }) else { return self }
         var (safe, markCount) = (UnicodeScalarView(), 0)

@@ -53,8 +53,8 @@ extension Applier {
         return outcome
     }
 
-    /// Returns the error of an operation if it were applied now, for the errors that not every etcd release detects when it
-    /// applies the entry (`docs/internals/apply-rules.md`). Changes nothing.
+    /// Returns the error of an operation if it were applied now, for the errors that not every etcd release detects
+    /// when it applies the entry (`docs/internals/apply-rules.md`). Changes nothing.
     package func disputedRejection(of operation: RaftOperation, _ credentials: Credentials) -> EtcdError? {
         do throws(MVCCError) {
             switch operation {
@@ -65,9 +65,9 @@ extension Applier {
                 try check(operation, credentials)
                 if let permission = request.perm, !AuthStore.isValidRange(permission) { return .invalidAuthMgmt }
             default:
-                // etcd 3.5 obeys only the last change of the alarms, and checks no permissions while one is active (v3.5.33
-                // `server/etcdserver/apply.go`, `Alarm`). etcd 3.7 crashes at an invalid text, so a sender without permission
-                // must not add one to the log.
+                // etcd 3.5 obeys only the last change of the alarms, and checks no permissions while one is active
+                // (v3.5.33 `server/etcdserver/apply.go`, `Alarm`). etcd 3.7 crashes at an invalid text, so a sender
+                // without permission must not add one to the log.
                 if alarms.hasNoSpace || alarms.hasCorrupt || auth.isEnabled && operation.hasInvalidText {
                     try check(operation, credentials)
                 }

@@ -65,9 +65,9 @@ package final class Applier {
     /// Ignores an entry whose effects are already in the store. This is safe because the state in memory, including the
     /// members, was read from the store, too.
     ///
-    /// - Parameter isAwaited: Returns whether this member sends the response to the request with an ID. If it does not, the
-    ///   response contains no records, which could be many times as large as the store. The effects and the errors are the
-    ///   same.
+    /// - Parameter isAwaited: Returns whether this member sends the response to the request with an ID. If it does not,
+    ///   the response contains no records, which could be many times as large as the store. The effects and the errors
+    ///   are the same.
     package func apply(_ entry: RaftEntry, isAwaited: (UInt64) -> Bool) throws(ApplyError) -> ApplyOutcome {
         let index = LogIndex(entry.index)
         guard index > store.appliedIndex else { return ApplyOutcome() }

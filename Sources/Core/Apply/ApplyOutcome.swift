@@ -35,8 +35,8 @@ package struct ApplyOutcome: Sendable {
         }
     }
 
-    /// Returns the reason why an entry with this outcome was skipped, although other members may have executed it; nil if it
-    /// was not.
+    /// Returns the reason why an entry with this outcome was skipped, although other members may have executed it; nil
+    /// if it was not.
     package func reasonForSkipping(_ entry: RaftEntry) -> EtcdError? {
         if entry.type == .normal, operation == nil, case .failure(let error) = result { error } else { nil }
     }

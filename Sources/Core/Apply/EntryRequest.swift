@@ -57,8 +57,8 @@ enum OldRequest {
 }
 
 extension V2Request {
-    /// True if a client of the v2 API made the request. Members of etcd 3.5 make two requests themselves: they set their
-    /// attributes and the cluster version (etcd v3.6 `server/etcdserver/apply_v2.go`, `v2ToV3Request`).
+    /// True if a client of the v2 API made the request. Members of etcd 3.5 make two requests themselves: they set
+    /// their attributes and the cluster version (etcd v3.6 `server/etcdserver/apply_v2.go`, `v2ToV3Request`).
     var isFromClient: Bool {
         switch method.text {
         case "PUT": !Self.isMemberPath(path.text)

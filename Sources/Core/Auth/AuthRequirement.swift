@@ -22,8 +22,8 @@ package enum AuthRequirement: Equatable, Sendable {
     case administratorOrRole(Bytes)
 }
 
-/// The senders that may make a request. A list of requirements can be empty, and a lease can have no keys, so the requirements
-/// never decide whether a sender must be authenticated.
+/// The senders that may make a request. A list of requirements can be empty, and a lease can have no keys, so the
+/// requirements never decide whether a sender must be authenticated.
 package enum PermittedSenders: Equatable, Sendable {
     /// Authenticated senders that meet the requirements.
     case users([AuthRequirement])
@@ -129,8 +129,8 @@ extension RaftOperation {
             .authUserGrantRole, .authUserRevokeRole, .authUserList, .authRoleAdd, .authRoleGrantPermission,
             .authRoleRevokePermission, .authRoleDelete, .authRoleList:
             return .users([.administrator])
-        // The remaining requests are checked before their proposal. Their entries have no user if authentication was still
-        // disabled then, or if a member created them.
+        // The remaining requests are checked before their proposal. Their entries have no user if authentication was
+        // still disabled then, or if a member created them.
         case .leaseRevoke(let revoke): return .anyone([.leaseKeys(LeaseID(revoke.id), right: .write)])
         case .compaction, .leaseGrant, .alarm, .authenticate, .leaseCheckpoint, .clusterVersionSet,
             .clusterMemberAttrSet, .downgradeInfoSet, .downgradeVersionTest:
@@ -189,7 +189,8 @@ extension TxnRequest {
 
 /// The user that sent a request, and the auth revision at which the user was authenticated.
 package struct Credentials: Equatable, Sendable {
-    /// The user name; empty if the request is not authenticated, or if its sender has only a certificate without a name.
+    /// The user name; empty if the request is not authenticated, or if its sender has only a certificate without a
+    /// name.
     package var username: Bytes
     /// The auth revision; 0 if the request is not authenticated.
     package var authRevision: UInt64

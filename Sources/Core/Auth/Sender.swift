@@ -4,8 +4,8 @@ package import Primitives
 package enum Sender: Equatable, Sendable {
     /// The request has no token, or authentication is disabled.
     case anonymous
-    /// A user. The auth revision is that of a signed token, or nil for the current one. A client with a verified certificate
-    /// but without a name is the user with the empty name, who cannot have roles.
+    /// A user. The auth revision is that of a signed token, or nil for the current one. A client with a verified
+    /// certificate but without a name is the user with the empty name, who cannot have roles.
     case user(Bytes, authRevision: UInt64? = nil)
     /// The request has an unknown or expired token.
     case invalidToken

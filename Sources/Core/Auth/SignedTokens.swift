@@ -2,8 +2,8 @@ internal import Primitives
 
 /// Signed tokens of clients, and the cache of those that were verified.
 ///
-/// A token contains the user and an auth revision. Every member with the key accepts it, also after a restart, until users
-/// or roles change.
+/// A token contains the user and an auth revision. Every member with the key accepts it, also after a restart, until
+/// users or roles change.
 package struct SignedTokens: Sendable {
     package let signer: TokenSigner
     /// The claims of verified tokens. Verifying a signature takes longer than most requests.

@@ -2,8 +2,9 @@ internal import DequeModule
 package import Primitives
 
 /// Simple tokens. A token identifies a user and has the form `<16 random letters>.<log index>` (etcd v3.6
-/// `server/auth/simple_token.go`). The index is that of the entry before the one that created the token. In the old form of
-/// etcd before 3.5.3, it is that of the creating entry itself. Each etcd release accepts only its own form; Martlet accepts both.
+/// `server/auth/simple_token.go`). The index is that of the entry before the one that created the token. In the old
+/// form of etcd before 3.5.3, it is that of the creating entry itself. Each etcd release accepts only its own form;
+/// Martlet accepts both.
 ///
 /// Every member creates the token when it applies the entry, and keeps it in memory only. A token expires on a member
 /// that has not received it for `lifetimeNanoseconds`.

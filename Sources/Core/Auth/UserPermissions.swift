@@ -65,7 +65,8 @@ final class KeyIntervals {
     private var intervals: [Interval] = []
     /// The intervals in their original order.
     private let unordered: [Interval]
-    /// The tree for empty ranges; nil until its first use. It is cached, because a transaction can have thousands of such ranges.
+    /// The tree for empty ranges; nil until its first use. It is cached, because a transaction can have thousands of
+    /// such ranges.
     private var tree: IntervalTree?
 
     init(_ unordered: [Interval]) {

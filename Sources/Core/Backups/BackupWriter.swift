@@ -82,8 +82,8 @@ package final class BackupWriter {
         return true
     }
 
-    /// Returns the newest series if its last entry is among these. An equal index is not enough, because the member may have been
-    /// restored since.
+    /// Returns the newest series if its last entry is among these. An equal index is not enough, because the member may
+    /// have been restored since.
     private func series(endingIn entries: [ArchivedEntry], _ state: BackupManifest) throws -> (
         BackupSeries.Name, BackupManifest
     )? {
@@ -130,8 +130,8 @@ package final class BackupWriter {
         try disk.syncDirectory(path)
     }
 
-    /// Removes the series that are not needed to restore any time from this one on. The two newest always stay, in case the clock
-    /// is wrong.
+    /// Removes the series that are not needed to restore any time from this one on. The two newest always stay, in case
+    /// the clock is wrong.
     package func removeSeries(before unixSeconds: Int64) throws {
         let names = try open()
         let removed = "\(directory)/removed"

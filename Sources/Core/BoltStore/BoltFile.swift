@@ -63,7 +63,8 @@ package final class BoltFile {
         checksums?.file.wasRenamed(to: ChecksumFile.path(for: path))
     }
 
-    /// Identifies the newest state: its transaction ID, and the checksum of its meta page, which covers all pages (`ChecksumFile`).
+    /// Identifies the newest state: its transaction ID, and the checksum of its meta page, which covers all pages
+    /// (`ChecksumFile`).
     package var stateID: Bytes { Bytes(bigEndian: root.transaction) + Bytes(bigEndian: root.checksum) }
 
     /// Maximum size of the file while it is open, in bytes: the address space reserved for it.

@@ -20,8 +20,8 @@ struct PageFlags: RawRepresentable, Equatable {
 /// ```
 /// `pos` is the distance from the start of the element to its key. A value follows its key.
 ///
-/// `PageSource` verifies each page before its first use, but the file can be damaged later. The accessors therefore never read
-/// beyond the page: a key or value that exceeds it is empty.
+/// `PageSource` verifies each page before its first use, but the file can be damaged later. The accessors therefore
+/// never read beyond the page: a key or value that exceeds it is empty.
 @safe
 struct Page {
     // This is the only type that reads the file through pointers. The pointer is valid as long as the page is pinned.

@@ -1,12 +1,12 @@
 internal import EtcdMessages
 internal import Primitives
 
-/// Messages of calls whose token was created by a log entry that this member has not applied yet. They wait for the entry
-/// (etcd v3.6 `server/auth/simple_token.go`, `isValidSimpleToken`).
+/// Messages of calls whose token was created by a log entry that this member has not applied yet. They wait for the
+/// entry (etcd v3.6 `server/auth/simple_token.go`, `isValidSimpleToken`).
 ///
 /// A client that authenticates with one member and continues with another needs no second token. etcd waits until the
-/// client cancels the call, even if the index in the token is invented. Here the wait is limited, also for all messages of a
-/// stream together.
+/// client cancels the call, even if the index in the token is invented. Here the wait is limited, also for all messages
+/// of a stream together.
 struct EarlyMessages {
     struct Message {
         var call: CallID

@@ -58,8 +58,8 @@ extension EtcdServices {
         propose(operation(request), as: Proposal(field, request), token)
     }
 
-    /// Rejects texts that would crash an etcd member: a name that is too long, and a string that is not UTF-8 if this member
-    /// reports version 3.7. Earlier versions accept such a string.
+    /// Rejects texts that would crash an etcd member: a name that is too long, and a string that is not UTF-8 if this
+    /// member reports version 3.7. Earlier versions accept such a string.
     private func checkTexts(of operation: RaftOperation) throws(EtcdError) {
         if case .authUserAdd(let user) = operation { try AuthStore.checkLength(ofName: user.name, of: "user") }
         if case .authRoleAdd(let role) = operation { try AuthStore.checkLength(ofName: role.name, of: "role") }

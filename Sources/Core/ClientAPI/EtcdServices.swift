@@ -222,8 +222,8 @@ package final class EtcdServices: CallHandler {
     /// Handles a client that disconnected or cancelled its call. A proposed request is still applied.
     package func callEnded(_ call: CallID) { release(call, .failure(.callCanceled)) }
 
-    /// Releases all state of a call. Every end of a call passes through this function, while the transport still knows the
-    /// call's method.
+    /// Releases all state of a call. Every end of a call passes through this function, while the transport still knows
+    /// the call's method.
     ///
     /// - Parameter outcome: The revision of the response, or the error.
     private func release(_ call: CallID, _ outcome: Result<Int64, EtcdError>) {
@@ -238,8 +238,8 @@ package final class EtcdServices: CallHandler {
         responder.release(call)
     }
 
-    /// Returns the statistics of a request that took longer than `reportedRequestNanoseconds`. Must run before the response is
-    /// sent, which ends the call.
+    /// Returns the statistics of a request that took longer than `reportedRequestNanoseconds`. Must run before the
+    /// response is sent, which ends the call.
     ///
     /// - Parameter response: The response; nil for an error.
     private func statsIfSlow(_ call: CallID, _ response: EncodedResponse?) -> RequestStats? {
@@ -377,8 +377,8 @@ package final class EtcdServices: CallHandler {
         }
     }
 
-    /// Pauses or resumes the client's messages. While a message waits for its token, neither a later message nor the end of
-    /// the messages may overtake it.
+    /// Pauses or resumes the client's messages. While a message waits for its token, neither a later message nor the
+    /// end of the messages may overtake it.
     private func updateReads(_ call: CallID, _ stream: any StreamService) {
         guard method(of: call)?.kind == .bidirectional else { return }
         if stream.acceptsMessage(call), !earlyMessages.contains(call) {

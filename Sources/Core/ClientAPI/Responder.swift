@@ -12,7 +12,8 @@ final class Responder {
     private let certificates: (any ClientCertificates)?
     /// Whether the common name in a client's certificate identifies its user.
     private let acceptsCommonNames: Bool
-    /// The calls whose signed token is invalid. Otherwise, each message of a stranger's stream would cost a verification.
+    /// The calls whose signed token is invalid. Otherwise, each message of a stranger's stream would cost a
+    /// verification.
     private var callsWithInvalidToken: Set<CallID> = []
 
     /// A simple token has at most 37 bytes. A signed one can have any claims.

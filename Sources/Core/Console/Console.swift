@@ -3,7 +3,8 @@ internal import Primitives
 
 /// The read-only web console (docs/console.md): the files in `Web`, which call some methods of the JSON gateway.
 package enum Console {
-    /// The paths of the client port that the console's port serves too. None of them changes keys, leases, users or members.
+    /// The paths of the client port that the console's port serves too. None of them changes keys, leases, users or
+    /// members.
     private static let apiPaths: Set = [
         "/metrics", "/v3/auth/authenticate", "/v3/cluster/member/list", "/v3/kv/range", "/v3/lease/leases",
         "/v3/lease/timetolive",

@@ -47,8 +47,8 @@ final class BackendLink {
         self.backend = backend
     }
 
-    /// Returns the backend's identifier for a new stream. A deferred stream reaches the backend after later ones, so the
-    /// client's identifier would be out of order.
+    /// Returns the backend's identifier for a new stream. A deferred stream reaches the backend after later ones, so
+    /// the client's identifier would be out of order.
     func open(clientStream: UInt32) -> UInt32 {
         defer { nextStream += 2 }
         clientStreams[nextStream] = clientStream

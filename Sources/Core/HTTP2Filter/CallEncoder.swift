@@ -2,8 +2,9 @@ internal import Primitives
 
 /// Encodes the header blocks of calls for the gRPC core (RFC 7541).
 ///
-/// A block contains only the fields that the core and the services need. Consecutive calls of a client repeat nearly all of them,
-/// so each field takes one byte and a short search. The encoder of libnghttp2 would add a quarter to the cost of a small call.
+/// A block contains only the fields that the core and the services need. Consecutive calls of a client repeat nearly
+/// all of them, so each field takes one byte and a short search. The encoder of libnghttp2 would add a quarter to the
+/// cost of a small call.
 struct CallEncoder {
     private struct Entry {
         let name: RequestHead.Name
@@ -28,7 +29,8 @@ struct CallEncoder {
     /// Increases with each change of the table, which makes earlier blocks invalid.
     private(set) var version = 0
 
-    /// Appends a block that refers to the core's dynamic table, and must therefore be the next such block that the core receives.
+    /// Appends a block that refers to the core's dynamic table, and must therefore be the next such block that the core
+    /// receives.
     mutating func encode(_ head: RequestHead, into block: inout Bytes) {
         if isFull {
             block.appendTableSize(0)

@@ -10,7 +10,8 @@ package enum Backend: CaseIterable, Sendable {
 
 /// The settings and the buffers that the filters of all connections on one thread share.
 ///
-/// A filter appends its output to the buffers. Its owner must take the output before it uses the filter of another connection.
+/// A filter appends its output to the buffers. Its owner must take the output before it uses the filter of another
+/// connection.
 package final class FilterContext {
     package let settings: FilterSettings
     /// Output for the client.

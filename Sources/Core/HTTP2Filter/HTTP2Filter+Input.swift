@@ -22,7 +22,8 @@ extension HTTP2Filter {
     /// Maximum number of the client's SETTINGS frames that wait for a backend.
     private static var maxOwedAcknowledgementCount: Int { 1000 }
 
-    /// Processes one batch of the complete frames at the start of `bytes`. A violation of the protocol closes the connection.
+    /// Processes one batch of the complete frames at the start of `bytes`. A violation of the protocol closes the
+    /// connection.
     package func receive(_ bytes: Span<UInt8>, now: UInt64) -> Progress {
         batch = (context.settings.batchStreamCount, HTTP2.defaultWindowByteCount)
         var progress = Progress(byteCount: 0, next: .input)
@@ -147,8 +148,8 @@ extension HTTP2Filter {
         acknowledgeSettings()
     }
 
-    /// Acknowledges the client's settings. The client applies them at the acknowledgement, which must therefore precede all output
-    /// that uses a higher limit, and follow all output that exceeds a lower one.
+    /// Acknowledges the client's settings. The client applies them at the acknowledgement, which must therefore precede
+    /// all output that uses a higher limit, and follow all output that exceeds a lower one.
     func acknowledgeSettings() {
         var isApplied = true
         forEachLink { if $0.unacknowledgedSettingsCount > 0 { isApplied = false } }

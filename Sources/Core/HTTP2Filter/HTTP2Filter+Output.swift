@@ -139,7 +139,8 @@ extension HTTP2Filter {
 
     /// Sends the held frames as far as the client's window permits.
     ///
-    /// Frames wait only if the two backends together exceed that window, or if it is smaller than a backend's initial one.
+    /// Frames wait only if the two backends together exceed that window, or if it is smaller than a backend's initial
+    /// one.
     func releaseHeldFrames(of link: BackendLink) {
         while !isClosed, var frame = link.held.popFirst() {
             if frame.header.kind != .data {

@@ -71,7 +71,8 @@ extension HTTP2Filter {
         }
     }
 
-    /// Handles a second header block of a stream. No backend reads trailers, so only the end of the stream is forwarded.
+    /// Handles a second header block of a stream. No backend reads trailers, so only the end of the stream is
+    /// forwarded.
     private func receiveTrailers(_ id: UInt32, endsStream: Bool) {
         guard streams[id] != nil else { return }
         guard endsStream else { return reset(id, .protocolError) }

@@ -8,11 +8,13 @@ internal import Primitives
 ///                  clientOutput                  forward └──> HTTP server   (other requests)
 /// ```
 ///
-/// The filter is the client's peer for everything that concerns the connection: settings, pings, the connection's flow control and
-/// the shutdown. A backend receives only header blocks that the filter has encoded, and messages of a permitted length.
+/// The filter is the client's peer for everything that concerns the connection: settings, pings, the connection's flow
+/// control and the shutdown. A backend receives only header blocks that the filter has encoded, and messages of a
+/// permitted length.
 ///
-/// A backend must use no dynamic table for its header blocks, so that the filter can interleave and drop them. It must send no padding
-/// or priority, and must keep the settings that `FilterSettings` requires. The core omits the status and the content type.
+/// A backend must use no dynamic table for its header blocks, so that the filter can interleave and drop them. It must
+/// send no padding or priority, and must keep the settings that `FilterSettings` requires. The core omits the status
+/// and the content type.
 ///
 /// Pure: input and time, in nanoseconds on a monotonic clock, are arguments. The output is in the `FilterContext`.
 package final class HTTP2Filter {
@@ -21,7 +23,8 @@ package final class HTTP2Filter {
         case awaitingPreface(deadline: UInt64)
         case awaitingSettings(deadline: UInt64)
         case open
-        /// The client has been notified of a shutdown. Streams that it has already sent are accepted until the deadline.
+        /// The client has been notified of a shutdown. Streams that it has already sent are accepted until the
+        /// deadline.
         case announcingShutdown(deadline: UInt64)
         /// No new streams are accepted. The connection closes after the last one.
         case draining
@@ -121,7 +124,8 @@ package final class HTTP2Filter {
     /// Whether the connection must be closed after the remaining output.
     package var isClosed: Bool { state == .closed }
 
-    /// Estimated memory in bytes of the connection's streams, in the filter and in the backends, without their messages.
+    /// Estimated memory in bytes of the connection's streams, in the filter and in the backends, without their
+    /// messages.
     package var usedByteCount: Int { streamByteCount + (partialBlock?.bytes.count ?? 0) + heldByteCount }
 
     /// Length in bytes of the output that waits for the client's flow-control window.
@@ -271,7 +275,8 @@ package final class HTTP2Filter {
         if backend == .grpc { grpcLink = link } else { httpLink = link }
         context[input: backend] += HTTP2.preface
         sendSettings(to: link, [(.headerTableSize, 0), (.enablePush, 0)])
-        // A backend writes its settings before it reads. The early acknowledgement applies its window to the first stream.
+        // A backend writes its settings before it reads. The early acknowledgement applies its window to the first
+        // stream.
         context[input: backend].append(FrameHeader(.settings, .acknowledgement))
         return link
     }

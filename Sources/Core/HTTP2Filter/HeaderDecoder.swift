@@ -25,10 +25,11 @@ package struct HeaderDecoder: ~Copyable {
         unsafe nghttp2_hd_inflate_del(inflater)
     }
 
-    /// Calls `body` with the name and the value of each field of a complete block. The cost is linear in the encoded length.
+    /// Calls `body` with the name and the value of each field of a complete block. The cost is linear in the encoded
+    /// length.
     ///
-    /// grpc-go accepts strings that are too long for libnghttp2. `body` receives a filler instead, unless the string can be a token.
-    /// After an error, the decoder is unusable.
+    /// grpc-go accepts strings that are too long for libnghttp2. `body` receives a filler instead, unless the string
+    /// can be a token. After an error, the decoder is unusable.
     package mutating func decode(
         _ block: Span<UInt8>, _ body: (_ name: Span<UInt8>, _ value: Span<UInt8>) -> Void
     ) throws(HTTP2.ErrorCode) {

@@ -2,15 +2,17 @@ internal import Primitives
 
 /// The strings of a header block that are too long for libnghttp2.
 struct LongStrings {
-    /// Like any string that it replaces, the filler exceeds the dynamic table. It therefore has the same effect on the table.
+    /// Like any string that it replaces, the filler exceeds the dynamic table. It therefore has the same effect on the
+    /// table.
     private static let filler = Bytes(repeating: UInt8(ascii: "x"), count: HeaderDecoder.tableByteCount)
 
-    /// The characters with Huffman codes of 5 to 8 bits, in the order of their codes (RFC 7541, appendix B). They include all
-    /// characters of tokens.
+    /// The characters with Huffman codes of 5 to 8 bits, in the order of their codes (RFC 7541, appendix B). They
+    /// include all characters of tokens.
     private static let characters = [
         (5, "012aceiost"), (6, " %-./3456789=A_bdfghlmnpru"), (7, ":BCDEFGHIJKLMNOPQRSTUVWYjkqvwxyz"), (8, "&*,;XZ"),
     ]
-    /// The character at the start of 8 bits, and the length of its code. The last two entries belong to longer codes, and are missing.
+    /// The character at the start of 8 bits, and the length of its code. The last two entries belong to longer codes,
+    /// and are missing.
     private static let codes: [(character: UInt8, bitCount: Int)] = characters.flatMap { bitCount, text in
         text.utf8.flatMap { repeatElement(($0, bitCount), count: 1 << (8 - bitCount)) }
     }
@@ -25,7 +27,8 @@ struct LongStrings {
         var position = 0
         var fieldIndex = 0
         while position < block.count {
-            // The number of leading zeros distinguishes an index, a literal with indexing, a table size and other literals.
+            // The number of leading zeros distinguishes an index, a literal with indexing, a table size and other
+            // literals.
             let kind = min(block[position].leadingZeroBitCount, 3)
             let index = try Self.integer(block, &position, prefixBitCount: 7 - kind)
             let stringCount = kind == 0 || kind == 2 ? 0 : index == 0 ? 2 : 1

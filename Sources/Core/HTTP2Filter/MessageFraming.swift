@@ -2,8 +2,8 @@ package import Primitives
 
 /// Checks the prefixes of the gRPC messages on one stream: a byte for the format and four bytes for the length.
 ///
-/// The core would buffer a message of any length. It receives a short substitute instead of an invalid message, and no further
-/// input. The server then ends the call in order, after the earlier messages and responses.
+/// The core would buffer a message of any length. It receives a short substitute instead of an invalid message, and no
+/// further input. The server then ends the call in order, after the earlier messages and responses.
 package struct MessageFraming {
     /// The part of a DATA frame that concerns the filter.
     struct Findings {
@@ -77,8 +77,8 @@ package struct MessageFraming {
 
     private var prefixBytes: Bytes { Bytes(Bytes(bigEndian: prefix).suffix(Self.prefixByteCount)) }
 
-    /// Returns the error of the message that a substitute stands for; nil if `message` is no substitute. The texts are those of
-    /// grpc-go 1.82 (`rpc_util.go`).
+    /// Returns the error of the message that a substitute stands for; nil if `message` is no substitute. The texts are
+    /// those of grpc-go 1.82 (`rpc_util.go`).
     ///
     /// A substitute is a zero byte, with which no protobuf message begins, followed by the rejected prefix.
     package static func rejection(of message: RawSpan, limit: Int) -> EtcdError? {

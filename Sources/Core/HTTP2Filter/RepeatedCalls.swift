@@ -2,8 +2,8 @@ internal import Primitives
 
 /// The results of a connection's recent header blocks that consist only of references to its tables.
 ///
-/// Such a block changes no table, and has the same meaning until another block does. Clients without varying deadlines send only these
-/// blocks, which then need neither decoding nor checks.
+/// Such a block changes no table, and has the same meaning until another block does. Clients without varying deadlines
+/// send only these blocks, which then need neither decoding nor checks.
 struct RepeatedCalls {
     /// A call with valid header fields.
     struct Call {
@@ -22,7 +22,8 @@ struct RepeatedCalls {
     private var keys: [UInt128] = []
     private var calls: [Call] = []
 
-    /// Returns a block as a number; nil if it is long, or has a field that is not a reference of one byte (RFC 7541, section 6.1).
+    /// Returns a block as a number; nil if it is long, or has a field that is not a reference of one byte (RFC 7541,
+    /// section 6.1).
     static func key(of block: Span<UInt8>) -> UInt128? {
         guard block.count <= MemoryLayout<UInt128>.size else { return nil }
         var key: UInt128 = 0

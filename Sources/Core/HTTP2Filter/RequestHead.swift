@@ -2,8 +2,8 @@ internal import Primitives
 
 /// The decoded header fields of a request. One object is reused for all requests.
 ///
-/// It stores the first field of each name that matters for a gRPC call. It stores all other fields only while they can belong to a
-/// plain HTTP request, so that its size does not depend on the client.
+/// It stores the first field of each name that matters for a gRPC call. It stores all other fields only while they can
+/// belong to a plain HTTP request, so that its size does not depend on the client.
 final class RequestHead {
     /// A name that matters for a gRPC call, as an index into `names`.
     struct Name: Equatable {
@@ -59,7 +59,8 @@ final class RequestHead {
 
     /// Removes all fields.
     ///
-    /// - Parameter maxPlainByteCount: Maximum size of the fields of a plain HTTP request; 0 if there are no such requests.
+    /// - Parameter maxPlainByteCount: Maximum size of the fields of a plain HTTP request; 0 if there are no such
+    ///   requests.
     func reset(maxPlainByteCount: Int) {
         self.maxPlainByteCount = maxPlainByteCount
         for index in occurrences.indices { occurrences[index] = Occurrences() }

@@ -2,12 +2,13 @@ internal import DequeModule
 internal import HTTPMessages
 internal import Primitives
 
-/// The events of the gateway that wait for their turn in the loop. A request can be expensive, for example because of the signature of
-/// its token, and thousands can end in one packet.
+/// The events of the gateway that wait for their turn in the loop. A request can be expensive, for example because of
+/// the signature of its token, and thousands can end in one packet.
 package struct GatewayQueue {
     /// Memory in bytes above which no further input of clients is added.
     static let maxByteCount = 64 << 20
-    /// Memory in bytes that is assumed for a request in addition to its fields and messages. It limits their number to 4,096.
+    /// Memory in bytes that is assumed for a request in addition to its fields and messages. It limits their number to
+    /// 4,096.
     static let requestByteCount = 16 << 10
 
     private var events = Deque<(event: GatewayEvent, byteCount: Int)>()

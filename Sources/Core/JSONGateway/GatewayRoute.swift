@@ -10,8 +10,8 @@ package struct GatewayRoute: Sendable {
     let response: MessageFormats.ID
 }
 
-/// The paths of the JSON gateway (etcd v3.6 `api/etcdserverpb/gw/rpc.pb.gw.go`, `server/etcdserver/api/v3lock/v3lockpb/gw`,
-/// `server/etcdserver/api/v3election/v3electionpb/gw`).
+/// The paths of the JSON gateway (etcd v3.6 `api/etcdserverpb/gw/rpc.pb.gw.go`,
+/// `server/etcdserver/api/v3lock/v3lockpb/gw`, `server/etcdserver/api/v3election/v3electionpb/gw`).
 struct GatewayRoutes: Sendable {
     private(set) var formats = MessageFormats()
     private var routes: [String: GatewayRoute] = [:]

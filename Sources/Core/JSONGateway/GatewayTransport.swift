@@ -10,11 +10,11 @@ package import Primitives
 ///                                        │           ├──> EtcdServices
 /// gRPC clients ───────────────────> GRPCServer ──────┘
 /// ```
-/// The client API cannot distinguish the calls, so permissions, the audit log and the request statistics apply to both. Used only
-/// on the loop's thread.
+/// The client API cannot distinguish the calls, so permissions, the audit log and the request statistics apply to both.
+/// Used only on the loop's thread.
 package final class GatewayTransport: CallTransport, ClientCertificates {
-    /// A class, because the functions below keep a reference while they change the call. With a value, each change would copy
-    /// `messages`.
+    /// A class, because the functions below keep a reference while they change the call. With a value, each change
+    /// would copy `messages`.
     private final class Call {
         let request: GatewayRequest
         let start: UInt64
@@ -57,7 +57,8 @@ package final class GatewayTransport: CallTransport, ClientCertificates {
         var call: Call?
     }
 
-    /// Memory in bytes of the undelivered messages of all streams, above which a stream may add only `smallByteCount` bytes.
+    /// Memory in bytes of the undelivered messages of all streams, above which a stream may add only `smallByteCount`
+    /// bytes.
     static let maxWaitingByteCount = 32 << 20
     private static let smallByteCount = 16 << 10
     /// Approximate memory of a message in bytes, in addition to its length.
@@ -137,8 +138,8 @@ package final class GatewayTransport: CallTransport, ClientCertificates {
         }
     }
 
-    /// Handles a WebSocket message. After the end of the client's side, it is discarded, so that the connection does not keep the
-    /// following ones.
+    /// Handles a WebSocket message. After the end of the client's side, it is discarded, so that the connection does
+    /// not keep the following ones.
     private func receiveMessage(
         _ messages: [Bytes], then input: Input, _ number: GatewayRequest.Number, _ handler: some CallHandler
     ) {
@@ -326,8 +327,8 @@ package final class GatewayTransport: CallTransport, ClientCertificates {
 
     /// Returns an empty name for a verified client of the gateway, which therefore is a user without roles.
     ///
-    /// etcd's gateway forwards such a request with the server's certificate, and so with the permissions of the server's
-    /// name. Clients such as Patroni rely on it to list the members before they log in.
+    /// etcd's gateway forwards such a request with the server's certificate, and so with the permissions of the
+    /// server's name. Clients such as Patroni rely on it to list the members before they log in.
     package func commonName(_ id: CallID) -> Bytes? {
         guard id.isGateway else { return certificates?.commonName(id) }
         return self[id]?.request.exchange.hasVerifiedClient == true ? [] : nil

@@ -66,16 +66,16 @@ package struct JSONGateway: Sendable {
         }
     }
 
-    /// Converts a message of a WebSocket connection to events of its stream. As in etcd, invalid JSON ends the client's side of the
-    /// stream.
+    /// Converts a message of a WebSocket connection to events of its stream. As in etcd, invalid JSON ends the client's
+    /// side of the stream.
     package func events(_ message: Bytes, _ route: GatewayRoute, number: GatewayRequest.Number) -> [GatewayEvent] {
         guard let messages = try? messages(message, route) else { return [.halfClosed(number)] }
         return [.received(number, messages)]
     }
 
-    /// Returns the request that a WebSocket connection replaces. Browsers cannot set the header field `Authorization`, so the token
-    /// can also be in the list of protocols or in a cookie (github.com/tmc/grpc-websocket-proxy v0.0.0-20201229170055
-    /// `wsproxy/websocket_proxy.go`).
+    /// Returns the request that a WebSocket connection replaces. Browsers cannot set the header field `Authorization`,
+    /// so the token can also be in the list of protocols or in a cookie (github.com/tmc/grpc-websocket-proxy
+    /// v0.0.0-20201229170055 `wsproxy/websocket_proxy.go`).
     package func request(replacedBy connection: HTTPRequest) -> HTTPRequest {
         var fields: [HTTPField] = []
         let protocols = connection.value(of: "Sec-WebSocket-Protocol")
@@ -90,8 +90,8 @@ package struct JSONGateway: Sendable {
         return HTTPRequest(method: "POST", path: connection.path, query: connection.query, fields: fields)
     }
 
-    /// Returns the messages in a request body. As in etcd, a call has one message, which is empty if the body is, and the rest of the
-    /// body is ignored. A bidirectional stream ends at the first message that is invalid.
+    /// Returns the messages in a request body. As in etcd, a call has one message, which is empty if the body is, and
+    /// the rest of the body is ignored. A bidirectional stream ends at the first message that is invalid.
     private func messages(_ body: Bytes, _ route: GatewayRoute) throws(EtcdError) -> [Bytes] {
         var position = 0
         guard route.kind == .bidirectional else { return [try nextMessage(body, &position, route) ?? []] }

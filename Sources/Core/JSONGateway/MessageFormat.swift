@@ -18,8 +18,8 @@ struct MessageFormat: Sendable {
         /// Whether the field belongs to the message's oneof. No message of etcd has more than one.
         let isInOneof: Bool
 
-        /// Whether a value equal to the default is omitted. In a oneof, it shows which field is set, and an empty message
-        /// differs from none.
+        /// Whether a value equal to the default is omitted. In a oneof, it shows which field is set, and an empty
+        /// message differs from none.
         var isOmittedByDefault: Bool {
             if case .message = kind { false } else { !isInOneof && !isRepeated }
         }

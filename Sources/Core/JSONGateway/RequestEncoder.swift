@@ -4,8 +4,8 @@ internal import Primitives
 /// Converts requests from JSON to protobuf's wire format, with the rules of google.golang.org/protobuf v1.36
 /// (`encoding/protojson/decode.go`, option `DiscardUnknown`).
 ///
-/// The message is written backward, so that the length of a nested message is known when its tag is written. The time is
-/// therefore linear in the size of the request.
+/// The message is written backward, so that the length of a nested message is known when its tag is written. The time
+/// is therefore linear in the size of the request.
 struct RequestEncoder {
     private let formats: MessageFormats
     /// The encoded message in reverse order.

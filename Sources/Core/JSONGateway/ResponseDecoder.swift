@@ -3,8 +3,8 @@ internal import Primitives
 
 /// Converts messages from protobuf's wire format to JSON, without an intermediate representation.
 ///
-/// The messages are those of this member: their fields are ordered by number, so that the elements of a repeated field are
-/// adjacent.
+/// The messages are those of this member: their fields are ordered by number, so that the elements of a repeated field
+/// are adjacent.
 struct ResponseDecoder {
     private let formats: MessageFormats
     private let bytes: Bytes

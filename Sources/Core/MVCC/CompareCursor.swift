@@ -2,8 +2,8 @@ internal import EtcdMessages
 internal import Primitives
 internal import Store
 
-/// A compare in progress (etcd v3.6 `server/etcdserver/txn/txn.go`, `applyCompare`). It sees the newest change of each key, so
-/// its source must not change between slices.
+/// A compare in progress (etcd v3.6 `server/etcdserver/txn/txn.go`, `applyCompare`). It sees the newest change of each
+/// key, so its source must not change between slices.
 struct CompareCursor: Sendable {
     let compare: Compare
     /// The keys that are not compared yet.
@@ -17,8 +17,9 @@ struct CompareCursor: Sendable {
 }
 
 extension RangeSource {
-    /// Returns whether every live key in the compare's range satisfies the compare; nil if the budget ends before. If the
-    /// range has no live key, the compare sees a key whose numbers are all 0; a compare of values then always fails.
+    /// Returns whether every live key in the compare's range satisfies the compare; nil if the budget ends before. If
+    /// the range has no live key, the compare sees a key whose numbers are all 0; a compare of values then always
+    /// fails.
     func advance(_ cursor: inout CompareCursor, _ budget: inout RemainingBudget) throws(MVCCError) -> Bool? {
         let (compare, range) = (cursor.compare, cursor.remaining)
         var allSatisfied = true

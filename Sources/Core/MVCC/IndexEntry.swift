@@ -9,7 +9,8 @@ struct KeyChange: Equatable, Sendable {
     private static let greatestByteCount = 1 << 30 - 1
 
     let main: Int64
-    /// The sub revision (32 bits), the length of the record (30 bits), the flag for a lease and the flag for a deletion (lowest bit).
+    /// The sub revision (32 bits), the length of the record (30 bits), the flag for a lease and the flag for a deletion
+    /// (lowest bit).
     let subAndMarks: UInt64
 
     init(main: Int64, subAndMarks: UInt64) {

@@ -2,7 +2,8 @@ internal import Checksums
 package import Environment
 package import Primitives
 
-/// A copy of the key index next to the database, which makes starts faster. Other programs ignore it, and it may be deleted.
+/// A copy of the key index next to the database, which makes starts faster. Other programs ignore it, and it may be
+/// deleted.
 ///
 /// ```
 /// file     block ... empty block

@@ -37,8 +37,8 @@ struct KeyIndex: Sendable {
         return lower.precedes(upper) ? rank(upper) - rank(lower) : 0
     }
 
-    /// Returns the number of keys in a range that were live at a main revision. Visits only the nodes at the bounds, and
-    /// nodes whose keys were created or deleted since then.
+    /// Returns the number of keys in a range that were live at a main revision. Visits only the nodes at the bounds,
+    /// and nodes whose keys were created or deleted since then.
     ///
     /// - Parameter budget: Maximum number of keys and children to examine.
     /// - Returns: Nil if the budget is insufficient.

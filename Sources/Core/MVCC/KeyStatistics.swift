@@ -15,7 +15,8 @@ package struct KeyStatistics: Sendable {
     let recentRevision: Int64
     let recentMilliseconds: Int64
 
-    /// Returns the largest prefixes that consist of the requested one and `depth` further parts, each ending with a slash.
+    /// Returns the largest prefixes that consist of the requested one and `depth` further parts, each ending with a
+    /// slash.
     package func prefixes(_ request: PrefixesRequest) -> PrefixesResponse {
         var response = PrefixesResponse()
         response.total = usage(of: request.prefix)
@@ -103,8 +104,8 @@ extension MVCCStore {
             index: index, revision: currentRevision, recentRevision: revision, recentMilliseconds: milliseconds)
     }
 
-    /// Estimates the length in bytes of the records that a range reads, from the current keys. A single key counts as nothing.
-    /// A sorted range also needs memory for each key, whatever its limit.
+    /// Estimates the length in bytes of the records that a range reads, from the current keys. A single key counts as
+    /// nothing. A sorted range also needs memory for each key, whatever its limit.
     package func estimatedByteCount(of request: RangeRequest) -> Int {
         if request.rangeEnd.isEmpty || request.countOnly { return 0 }
         let range = KeyRange(request)

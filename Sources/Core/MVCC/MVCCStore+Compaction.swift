@@ -78,8 +78,8 @@ extension MVCCStore {
     /// True if the oldest unfinished compaction has read some of its records.
     package var hasCompactedRecords: Bool { compactions.first?.hasher != nil }
 
-    /// Starts to read the next records of the oldest unfinished compaction, whose index is compacted. Its next step must be
-    /// `remove`.
+    /// Starts to read the next records of the oldest unfinished compaction, whose index is compacted. Its next step
+    /// must be `remove`.
     package func beginCompactionScan(recordCount: Int, byteCount: Int) -> CompactionScan {
         CompactionScan(
             view: store.sharedView(), index: index, job: compactions[0], maxRecordCount: recordCount,

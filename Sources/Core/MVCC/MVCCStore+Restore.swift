@@ -50,8 +50,8 @@ extension MVCCStore {
 
     /// Uses a saved index, unless it is stale.
     ///
-    /// If the database has changed, the compaction and the writes since then are applied to the index. The result is used only if
-    /// the older records match it, because anything may have happened to the database.
+    /// If the database has changed, the compaction and the writes since then are applied to the index. The result is
+    /// used only if the older records match it, because anything may have happened to the database.
     private func loadIndex(_ saved: consuming IndexFile, _ report: (RestoreProgress) -> Void) throws(MVCCError) {
         let savedRevision = saved.index.root.usage.lastRevision
         var loaded = exchange(&saved.index, with: KeyIndex())

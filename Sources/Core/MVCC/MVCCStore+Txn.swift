@@ -10,8 +10,8 @@ internal import Primitives
 extension MVCCStore {
     /// Executes a transaction.
     ///
-    /// - Parameter returnsRecords: False to skip the ranges, and to omit the previous records from the response. The ranges
-    ///   are still checked.
+    /// - Parameter returnsRecords: False to skip the ranges, and to omit the previous records from the response. The
+    ///   ranges are still checked.
     /// - Throws: The errors of `put`, `FutureRev` or `Compacted`. Nothing is written in these cases.
     package func txn(_ request: TxnRequest, leases: some LeaseAttachments, returnsRecords: Bool = true)
         throws(MVCCError) -> EncodedResponse
@@ -32,8 +32,9 @@ extension MVCCStore {
         return end(transaction, body: body)
     }
 
-    /// Checks a transaction without executing it, if it may have an error that etcd handles incorrectly. Before 3.7, a member
-    /// ignores invalid ranges unless it sends the response. Every release crashes on the error that `simulate` finds.
+    /// Checks a transaction without executing it, if it may have an error that etcd handles incorrectly. Before 3.7, a
+    /// member ignores invalid ranges unless it sends the response. Every release crashes on the error that `simulate`
+    /// finds.
     ///
     /// - Throws: The errors of `txn`.
     package func checkBeforeProposal(_ request: TxnRequest, leases: some LeaseAttachments) throws(MVCCError) {
@@ -60,7 +61,8 @@ extension MVCCStore {
 
     // MARK: Compares
 
-    /// Evaluates the compares of a transaction of any depth. Returns a request with the same effect in the current state.
+    /// Evaluates the compares of a transaction of any depth. Returns a request with the same effect in the current
+    /// state.
     package func chosenOperations(of txn: FlatTxn) throws(MVCCError) -> TxnRequest {
         try txn.chosenOperations(where: allHold)
     }
@@ -88,8 +90,8 @@ extension MVCCStore {
         return holds
     }
 
-    /// Verifies the record that decides a compare of one key. For each key of a range, this would take several times as long
-    /// as the compare.
+    /// Verifies the record that decides a compare of one key. For each key of a range, this would take several times as
+    /// long as the compare.
     private func reverifyRecord(of compare: Compare) throws(MVCCError) {
         guard compare.target == .value || compare.target == .lease, compare.rangeEnd.isEmpty,
             let entry = index.find(compare.key), entry.isLive, compare.readsRecord(of: entry)

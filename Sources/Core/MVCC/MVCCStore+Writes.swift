@@ -184,8 +184,8 @@ extension MVCCStore {
         if lease != 0 { leases.detach(key: key, from: LeaseID(lease)) }
     }
 
-    /// Verifies the lease that was read from a key's record. With a damaged lease, the key would remain attached to its real
-    /// lease, and be deleted with it. Only an unexpected lease costs the checksums.
+    /// Verifies the lease that was read from a key's record. With a damaged lease, the key would remain attached to its
+    /// real lease, and be deleted with it. Only an unexpected lease costs the checksums.
     private func verify(
         lease: Int64, of key: Bytes, _ newest: KeyChange, _ leases: some LeaseAttachments
     ) throws(MVCCError) {

@@ -12,7 +12,8 @@ package final class PinnedRange: RangeSource, @unchecked Sendable {
     /// The view that must be released to the store afterwards.
     package let records: RecordReader
     let settings: MVCCSettings
-    /// Minimum length in bytes of a record that is lent to the response, which is then valid only until `records` is released.
+    /// Minimum length in bytes of a record that is lent to the response, which is then valid only until `records` is
+    /// released.
     package var lendingByteCount = Int.max
     /// Sum of some lent bytes, which keeps the compiler from removing the accesses.
     package private(set) var touchedSum: UInt8 = 0

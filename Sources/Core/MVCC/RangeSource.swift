@@ -2,8 +2,8 @@ internal import EtcdMessages
 internal import Primitives
 internal import Store
 
-/// An index with its records: the current store on the loop thread, or a snapshot of it on another thread. The same code
-/// reads ranges from both.
+/// An index with its records: the current store on the loop thread, or a snapshot of it on another thread. The same
+/// code reads ranges from both.
 protocol RangeSource: AnyObject {
     var index: KeyIndex { get }
     var settings: MVCCSettings { get }
@@ -16,8 +16,8 @@ protocol RangeSource: AnyObject {
 }
 
 extension RangeSource {
-    /// Maximum number of index entries to examine for the count of a range at a past revision, which takes about as long
-    /// as a slice. Beyond it, the read counts the keys in its slices.
+    /// Maximum number of index entries to examine for the count of a range at a past revision, which takes about as
+    /// long as a slice. Beyond it, the read counts the keys in its slices.
     private static var countBudget: Int { 32 * 1024 }
 
     /// Starts a range read at the requested revision, which must be readable, or at `current` if the request has none.

@@ -3,22 +3,26 @@ package import Primitives
 
 /// Recovery of Raft's configuration from the log.
 ///
-/// The configuration is stored twice: in the log, as the newest snapshot record and the changes after it, and in the store, as
-/// `confState` in the `meta` bucket. The log is authoritative. `etcdutl snapshot restore` writes the new members to the log and
-/// to the `members` bucket but leaves the old cluster's `confState` in the store, and etcd replaces it only with the next change
-/// of the members (etcd v3.6 `etcdutl/snapshot/v3_snapshot.go`, `server/storage/hooks.go`).
+/// The configuration is stored twice: in the log, as the newest snapshot record and the changes after it, and in the
+/// store, as `confState` in the `meta` bucket. The log is authoritative. `etcdutl snapshot restore` writes the new
+/// members to the log and to the `members` bucket but leaves the old cluster's `confState` in the store, and etcd
+/// replaces it only with the next change of the members (etcd v3.6 `etcdutl/snapshot/v3_snapshot.go`,
+/// `server/storage/hooks.go`).
 extension Cluster {
     /// Returns Raft's configuration after the entries that the store already contains.
     ///
-    /// The log says which roles the members have. Who is a member is taken from the store, because the log also contains changes
-    /// that were rejected when they were applied. A removed member never comes back, so removals need no attention.
+    /// The log says which roles the members have. Who is a member is taken from the store, because the log also
+    /// contains changes that were rejected when they were applied. A removed member never comes back, so removals need
+    /// no attention.
     ///
     /// - Parameters:
-    ///   - snapshot: configuration of the snapshot record from which the log was read; empty at the beginning of the log.
+    ///   - snapshot: configuration of the snapshot record from which the log was read; empty at the beginning of the
+    ///     log.
     ///   - changes: membership changes between the snapshot and the last entry in the store.
     package func configuration(after snapshot: ConfState, _ changes: [ConfChange]) -> ConfState {
         var state = snapshot
-        // etcd derives an ID from the URLs and the time in seconds, so a rejected and an accepted addition can share it.
+        // etcd derives an ID from the URLs and the time in seconds, so a rejected and an accepted addition can share
+        // it.
         let addedVoters = Set(changes.filter { $0.type == .addNode && !isPromotion($0) }.map(\.nodeID))
         let ambiguous = addedVoters.intersection(changes.filter { $0.type == .addLearnerNode }.map(\.nodeID))
         for change in changes where [.addNode, .addLearnerNode].contains(change.type) {
@@ -42,7 +46,8 @@ extension Cluster {
         (try? ConfChangeContext(decoding: change.context ?? []))?.isPromote ?? false
     }
 
-    /// Replaces Raft's configuration, and gives a vote to members that are learners in the store only (etcd issue 19557).
+    /// Replaces Raft's configuration, and gives a vote to members that are learners in the store only (etcd issue
+    /// 19557).
     ///
     /// - Returns: the members that were corrected.
     package func correctConfiguration(_ state: ConfState) -> [ClusterMember] {

@@ -6,7 +6,8 @@ package import Primitives
 package enum MemberChange: Equatable, Sendable {
     case add(ClusterMember)
     case remove(MemberID)
-    /// etcd before 3.5.31 and 3.6.12 takes the role from the update, and would reject the promotion of a learner without it.
+    /// etcd before 3.5.31 and 3.6.12 takes the role from the update, and would reject the promotion of a learner
+    /// without it.
     case update(MemberID, peerURLs: [Bytes], isLearner: Bool = false)
     /// Promotes a learner to a voter.
     case promote(MemberID)

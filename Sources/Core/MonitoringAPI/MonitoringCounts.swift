@@ -1,4 +1,5 @@
-/// Results of monitoring requests, for the same metrics as in etcd (etcd v3.6 `server/etcdserver/api/etcdhttp/health.go`).
+/// Results of monitoring requests, for the same metrics as in etcd (etcd v3.6
+/// `server/etcdserver/api/etcdhttp/health.go`).
 package struct MonitoringCounts: Sendable {
     /// Results of a check of `/livez` or `/readyz`.
     package struct Check: Sendable {

@@ -1,7 +1,7 @@
 /// An activity of a member, such as leases or compactions. It owns its state, and shares `NodeState` with the others.
 ///
-/// `Node.init` lists all components. In each round, `Node` first calls `tick` if a deadline has passed, and then `step`. A
-/// component never waits: it starts a job or sends a message, and continues when the result arrives.
+/// `Node.init` lists all components. In each round, `Node` first calls `tick` if a deadline has passed, and then
+/// `step`. A component never waits: it starts a job or sends a message, and continues when the result arrives.
 protocol Component: AnyObject {
     /// Time at which `tick` or `step` has work again if no event arrives before, in nanoseconds of the monotonic clock.
     /// Any time in the past means at once, `.max` never. A missing deadline delays the work until the next event.

@@ -53,7 +53,8 @@ package final class Node {
     private let replication: Replication
     /// All components, in the order of their steps.
     private let components: [any Component]
-    /// The earliest deadline of all components at the last call of `nanosecondsToNextWork`; 0 if there was a round since.
+    /// The earliest deadline of all components at the last call of `nanosecondsToNextWork`; 0 if there was a round
+    /// since.
     private var nextDeadline: UInt64 = 0
     /// Whether the member must compare its keys with those of the other members before it starts.
     private let needsInitialCheck: Bool
@@ -142,8 +143,8 @@ package final class Node {
     package var now: UInt64 { state.now }
     package var isStopped: Bool { state.isStopped }
 
-    /// Drops a request that has ended from all queues, without a response. No limit counts it any longer, so such requests
-    /// could otherwise fill the memory. A proposal is still applied.
+    /// Drops a request that has ended from all queues, without a response. No limit counts it any longer, so such
+    /// requests could otherwise fill the memory. A proposal is still applied.
     package func cancel(_ token: RequestToken) {
         for component in components { component.cancel(token) }
     }
@@ -162,7 +163,8 @@ package final class Node {
     /// Starts the member. The next `takeEffects` returns its first effects.
     package func start() {
         guard !state.applier.cluster.isRemoved(memberID) else { return state.stop(.removed) }
-        // Also without peers: removed members that return must learn of their removal, or they could form a second cluster.
+        // Also without peers: removed members that return must learn of their removal, or they could form a second
+        // cluster.
         peers.membersChanged()
         defragmentation.beginIfWorthwhile()
         if !needsInitialCheck || !corruptionChecks.startInitialCheck() { clock.start() }

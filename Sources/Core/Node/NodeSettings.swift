@@ -74,8 +74,8 @@ package struct NodeSettings: Sendable {
     package var compactionSliceCount = 100
     /// Number of keys and revisions from which on the key index is saved. A smaller index is rebuilt in milliseconds.
     package var indexFileRecordCount: Int64 = 50_000
-    /// Time in nanoseconds between two saves. A saved index is stale once a later revision is compacted, and Kubernetes keeps the
-    /// revisions of five minutes.
+    /// Time in nanoseconds between two saves. A saved index is stale once a later revision is compacted, and Kubernetes
+    /// keeps the revisions of five minutes.
     package var indexFileIntervalNanoseconds: UInt64 = 240_000_000_000
     /// Settings of watches. The size at which messages are fragmented is derived from `maxRequestByteCount`.
     package var watches = WatchSettings()

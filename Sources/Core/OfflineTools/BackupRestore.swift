@@ -9,8 +9,8 @@ internal import Primitives
 internal import Store
 internal import WriteAheadLog
 
-/// Creates the data directory of a member of a new cluster from continuous backups: copies a snapshot, and applies the later
-/// entries up to a time or revision. Each entry must change the same records as it did on the original member.
+/// Creates the data directory of a member of a new cluster from continuous backups: copies a snapshot, and applies the
+/// later entries up to a time or revision. Each entry must change the same records as it did on the original member.
 package struct BackupRestore {
     /// The state to restore.
     package enum Target: Equatable, Sendable {
@@ -31,8 +31,9 @@ package struct BackupRestore {
         package fileprivate(set) var checksum: UInt32 = 0
     }
 
-    /// The new revision exceeds all saved ones by at least this number, because clients have seen later revisions than the restored
-    /// one. It is a multiple of the number, so that all members get the same although the backups may still grow.
+    /// The new revision exceeds all saved ones by at least this number, because clients have seen later revisions than
+    /// the restored one. It is a multiple of the number, so that all members get the same although the backups may
+    /// still grow.
     private static let revisionStep: Int64 = 1_000_000_000
 
     private let disk: any Disk

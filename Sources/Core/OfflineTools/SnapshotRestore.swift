@@ -96,11 +96,12 @@ package struct SnapshotRestore {
         )
     }
 
-    /// Completes a restore without `--wal-dir` for a member that starts with that flag. Does nothing for other directories.
+    /// Completes a restore without `--wal-dir` for a member that starts with that flag. Does nothing for other
+    /// directories.
     ///
     /// etcd finds no log then, and creates a cluster from its own flags and the restored keys (etcd v3.6
-    /// `server/etcdserver/bootstrap.go`). The members and the token of the restore therefore do not apply. The new log appears last,
-    /// so that the next start repeats an interrupted attempt.
+    /// `server/etcdserver/bootstrap.go`). The members and the token of the restore therefore do not apply. The new log
+    /// appears last, so that the next start repeats an interrupted attempt.
     ///
     /// - Parameter settings: The settings of a member that has no log in its log directory.
     /// - Returns: True if the log was created.
@@ -128,7 +129,8 @@ package struct SnapshotRestore {
         return true
     }
 
-    /// Returns whether the data directory is restored, and neither its log nor its database has reached the term of an election.
+    /// Returns whether the data directory is restored, and neither its log nor its database has reached the term of an
+    /// election.
     private func isUnused(_ disk: any Disk) throws(OfflineError) -> Bool {
         let directory = restored.logDirectory
         let isFirstTerm = try reporting { () throws(WALError) in

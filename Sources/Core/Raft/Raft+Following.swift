@@ -58,9 +58,10 @@ extension Raft {
         effects.messagesAfterSync.append(response)
     }
 
-    /// Responds to a heartbeat. Its commit index covers only entries that this member has acknowledged in the same term, and
-    /// acknowledged entries are synced. A log that ends before it has therefore lost entries, as after a restore of the data
-    /// directory from a backup (etcd raft v3.6 `log.go`, `commitTo`, panics: "tocommit is out of range").
+    /// Responds to a heartbeat. Its commit index covers only entries that this member has acknowledged in the same
+    /// term, and acknowledged entries are synced. A log that ends before it has therefore lost entries, as after a
+    /// restore of the data directory from a backup (etcd raft v3.6 `log.go`, `commitTo`, panics: "tocommit is out of
+    /// range").
     mutating func receiveHeartbeat(_ heartbeat: RaftMessage) {
         let commit = LogIndex(heartbeat.commit)
         guard commit <= log.lastIndex else {

@@ -35,8 +35,8 @@ package struct RaftEffects {
     package var snapshot: RaftSnapshotMetadata?
     /// Members that need entries which the log no longer contains.
     package var snapshotRequests: [MemberID] = []
-    /// Set if the log has lost entries that this member acknowledged: the last of them that the leader reports as committed. The
-    /// member must stop.
+    /// Set if the log has lost entries that this member acknowledged: the last of them that the leader reports as
+    /// committed. The member must stop.
     package var lostIndex: LogIndex?
 
     package init() {}

@@ -42,6 +42,7 @@ package protocol ReplicaEnvironment: AnyObject {
     func drainClients()
     /// Cancels the remaining calls, and ends the process. Follows `drainClients`.
     ///
-    /// - Parameter error: Nil after a requested shutdown. Otherwise the member sends no further responses (ordering rule 5).
+    /// - Parameter error: Nil after a requested shutdown. Otherwise the member sends no further responses (ordering
+    ///   rule 5).
     func replicaStopped(_ error: NodeError?)
 }

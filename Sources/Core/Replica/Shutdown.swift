@@ -7,8 +7,8 @@ internal import Primitives
 ///  notBegun ──request──> transferring ──> draining ──> committing ──> finished
 ///      └─────────────removal─────────────────^ └──removal or failure─────^
 /// ```
-/// Each phase has a deadline, so that no peer, client or job can delay the end for long. A phase that times out loses no
-/// acknowledged write: changes that the backend lacks are in the log.
+/// Each phase has a deadline, so that no peer, client or job can delay the end for long. A phase that times out loses
+/// no acknowledged write: changes that the backend lacks are in the log.
 final class Shutdown {
     /// Deadlines are in nanoseconds of the monotonic clock.
     private enum Phase {
@@ -99,7 +99,8 @@ final class Shutdown {
         return true
     }
 
-    /// True if the node has stopped for another reason than its removal. The process then ends without waiting for clients.
+    /// True if the node has stopped for another reason than its removal. The process then ends without waiting for
+    /// clients.
     private var hasFailed: Bool {
         switch error {
         case nil, .removed: false

@@ -151,8 +151,8 @@ package final class Store {
         try live.value(bucket, key: key)
     }
 
-    /// Verifies the checksums of a record in the file again. Required before its contents become part of a new record, which
-    /// would have a valid checksum.
+    /// Verifies the checksums of a record in the file again. Required before its contents become part of a new record,
+    /// which would have a valid checksum.
     package func reverify(_ bucket: Bucket, key: Bytes) throws(StoreError) {
         guard live.change(bucket, of: key) == nil else { return }
         do throws(BoltError) {
@@ -188,7 +188,8 @@ package final class Store {
         return StoreView(tables: Array(live.tables.dropFirst()), base: file.pin())
     }
 
-    /// Returns a view of the current contents, except for the applied index, for another thread. Release it with `release`.
+    /// Returns a view of the current contents, except for the applied index, for another thread. Release it with
+    /// `release`.
     ///
     /// It shares the memory table, because a freeze for each reader would cause additional commits. The next write
     /// copies the table's list of chunks and one chunk.

@@ -11,7 +11,8 @@ internal import Primitives
 /// watcher that finds more pauses at that revision, and continues once its stream has sent some events. Clients that do
 /// not read their messages therefore cause no scans.
 ///
-/// If a slice finds few events, a job continues the search on another thread. Otherwise most of the work is the delivery of the events.
+/// If a slice finds few events, a job continues the search on another thread. Otherwise most of the work is the
+/// delivery of the events.
 extension WatchHub {
     /// True if `step` has work to do.
     package var hasWork: Bool {
@@ -29,7 +30,8 @@ extension WatchHub {
 
     // MARK: Jobs
 
-    /// Returns a job that continues the slice of the `step` directly before; nil if it is not worthwhile or another job runs.
+    /// Returns a job that continues the slice of the `step` directly before; nil if it is not worthwhile or another job
+    /// runs.
     package func beginJob() -> HistoryJob? {
         guard let start = sparseRevision.take(), jobWatchers.isEmpty, settings.jobSliceCount > 0 else { return nil }
         jobWatchers = lateList.watchers.filter { $0.nextRevision == start && !isFull($0.stream) }

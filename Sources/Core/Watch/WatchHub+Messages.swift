@@ -159,7 +159,8 @@ extension WatchHub {
         if watcher.logSequences.isEmpty, let unlistedSequences = watcher.unlistedSequences {
             takeUnlisted(unlistedSequences, of: watcher, into: &batch)
         }
-        // A progress notification can precede the next event, so a compaction of the revisions before it must not cancel the watch.
+        // A progress notification can precede the next event, so a compaction of the revisions before it must not
+        // cancel the watch.
         if let next = watcher.logSequences.first ?? watcher.unlistedSequences?.lowerBound {
             watcher.nextRevision = log[next].revision
         } else if let last = batch.events.last {

@@ -3,8 +3,8 @@ internal import Primitives
 
 /// Progress notifications: they state that a watch, or all watches of a stream, received every event up to a revision.
 ///
-/// They share the queue with events, so they are sent after all earlier events and before all later ones (ordering rule 9 in
-/// `docs/architecture.md`). If a watcher falls behind before a notification is sent, the notification is dropped.
+/// They share the queue with events, so they are sent after all earlier events and before all later ones (ordering rule
+/// 9 in `docs/architecture.md`). If a watcher falls behind before a notification is sent, the notification is dropped.
 extension WatchHub {
     /// Handles a client's progress request. The stream responds only if all its watches have reached their start
     /// revision and have no missing events except those in the queue. A watch that a compaction has canceled prevents

@@ -7,7 +7,8 @@ internal import Primitives
 ///
 /// Responses, progress notifications and watchers with events share one queue (ordering rule 9 in
 /// `docs/architecture.md`). A watcher is in the queue at most once, regardless of the number of its events. Its events
-/// are put into a message when it reaches the front, except those that are newer than a progress notification in the queue.
+/// are put into a message when it reaches the front, except those that are newer than a progress notification in the
+/// queue.
 final class WatchStream {
     /// An element of the queue.
     enum Item {
@@ -105,7 +106,8 @@ final class WatchStream {
         keepsFirstItem = false
     }
 
-    /// Returns whether all watchers have reached their start revision. Takes constant time, amortized over the watchers.
+    /// Returns whether all watchers have reached their start revision. Takes constant time, amortized over the
+    /// watchers.
     func advanceStarts(to revision: Int64) -> Bool {
         while let watcher = unstarted.watchers.last {
             guard watcher.startRevision <= revision else { return false }
@@ -119,8 +121,8 @@ final class WatchStream {
 
     var hasItems: Bool { !queue.isEmpty || !fragments.isEmpty }
 
-    /// The revision of the next progress notification for all watchers; nil if there is none. No later event may precede it,
-    /// because a client that resumes after the notification would receive the event again.
+    /// The revision of the next progress notification for all watchers; nil if there is none. No later event may
+    /// precede it, because a client that resumes after the notification would receive the event again.
     var progressRevision: Int64? { progressRevisions.first }
 
     func append(_ item: Item) {

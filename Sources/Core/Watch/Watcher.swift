@@ -46,8 +46,8 @@ final class Watcher {
 
     /// Sequence numbers of the first unsent events.
     var logSequences: [Int] = []
-    /// Range of sequence numbers with further unsent events, mixed with events of other watchers; nil if `logSequences` has
-    /// all.
+    /// Range of sequence numbers with further unsent events, mixed with events of other watchers; nil if `logSequences`
+    /// has all.
     var unlistedSequences: ClosedRange<Int>?
     /// The revision of the last unsent event in the log.
     var lastLogRevision: Int64 = 0

@@ -136,7 +136,8 @@ struct WatcherRangeTree {
     /// Returns by how much a node's left subtree is higher than its right one.
     private func imbalance(_ position: Int) -> Int { height(nodes[position].left) - height(nodes[position].right) }
 
-    /// Updates a node after the height of one subtree has changed by at most one. Returns the node that is in its place then.
+    /// Updates a node after the height of one subtree has changed by at most one. Returns the node that is in its place
+    /// then.
     private mutating func balance(_ position: Int) -> Int {
         let difference = imbalance(position)
         assertAlways(abs(difference) <= 2, "the tree was balanced before the change")

@@ -3,7 +3,8 @@ internal import Primitives
 
 /// The record of a client's request, encoded exactly as etcd and Martlet write it.
 ///
-/// Most records of a log are older than its last snapshot, and only need to be verified. Decoding them took two thirds of a start.
+/// Most records of a log are older than its last snapshot, and only need to be verified. Decoding them took two thirds
+/// of a start.
 struct PlainEntry {
     let crc: UInt64
     /// Position in the record of the encoded entry, which the checksum covers.

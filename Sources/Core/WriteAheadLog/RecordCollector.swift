@@ -48,7 +48,8 @@ struct RecordCollector {
     /// Index of the last entry that is not collected.
     var lastUnneededIndex: UInt64 { retention == .none ? .max : start.index }
 
-    /// Notes an entry up to that index. It replaced all entries after it, so they are discarded. (etcd v3.6 would keep them.)
+    /// Notes an entry up to that index. It replaced all entries after it, so they are discarded. (etcd v3.6 would keep
+    /// them.)
     mutating func addUnneededEntry() { entries.removeAll() }
 
     /// Adds a record.

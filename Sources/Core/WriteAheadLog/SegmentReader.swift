@@ -65,7 +65,8 @@ struct SegmentReader {
         return .record(record)
     }
 
-    /// Skips the next records as long as they are loaded, intact, and plain entries up to an index. Returns false if there are none.
+    /// Skips the next records as long as they are loaded, intact, and plain entries up to an index. Returns false if
+    /// there are none.
     mutating func skipEntries(through index: UInt64) -> Bool {
         guard recordCount >= 2, offset >= windowOffset, var crc else { return false }
         let (window, first) = (window, offset)

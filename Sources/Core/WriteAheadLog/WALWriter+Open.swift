@@ -7,8 +7,9 @@ internal import Primitives
 extension WALWriter {
     /// Creates a log (etcd v3.6 `server/storage/wal/wal.go`, `Create`).
     ///
-    /// The first segment receives its name when it is synced, so that a crash leaves either a complete log or none. etcd
-    /// replaces the whole directory instead. Here it stays with its other files, so it can be a link or a mount point.
+    /// The first segment receives its name when it is synced, so that a crash leaves either a complete log or none.
+    /// etcd replaces the whole directory instead. Here it stays with its other files, so it can be a link or a mount
+    /// point.
     ///
     /// - Throws: `exists` if the directory already contains a log.
     package static func create(

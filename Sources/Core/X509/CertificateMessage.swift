@@ -1,9 +1,11 @@
 internal import COpenSSL
 package import Primitives
 
-/// The TLS message `Certificate` (RFC 5246, 7.4.2; RFC 8446, 4.4.2), and its limits. OpenSSL parses it before it calls the policy.
+/// The TLS message `Certificate` (RFC 5246, 7.4.2; RFC 8446, 4.4.2), and its limits. OpenSSL parses it before it calls
+/// the policy.
 ///
-/// OpenSSL 3.0 needs 0.1 ms even for a certificate of 70 bytes. From version 3.2, it keeps 330 bytes for each key algorithm forever.
+/// OpenSSL 3.0 needs 0.1 ms even for a certificate of 70 bytes. From version 3.2, it keeps 330 bytes for each key
+/// algorithm forever.
 package enum CertificateMessage {
     /// Maximum number of certificates. No more ordinary ones fit into OpenSSL's limit of 100 KiB.
     static let maxCount = 256
@@ -50,7 +52,8 @@ package enum CertificateMessage {
 
     private static func keyAlgorithm(of certificate: ByteSlice) -> ObjectID? {
         var reader = DERReader(certificate)
-        // The version is followed by the serial number, the signature's algorithm, the issuer, the validity and the subject.
+        // The version is followed by the serial number, the signature's algorithm, the issuer, the validity and the
+        // subject.
         guard var outer = reader.nested(), var fields = outer.nested(), fields.skipOptional(.constructed(0)),
             (0..<5).allSatisfy({ _ in fields.any() != nil }), var key = fields.nested()
         else { return nil }

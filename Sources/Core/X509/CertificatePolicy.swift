@@ -1,6 +1,7 @@
 package import Primitives
 
-/// The rules that decide whether a certificate is accepted and which identity it has, for all ports and both directions.
+/// The rules that decide whether a certificate is accepted and which identity it has, for all ports and both
+/// directions.
 ///
 /// They are those of Go 1.26 (`crypto/tls`, `crypto/x509`) and etcd v3.6 (`client/pkg/transport/listener.go`,
 /// `listener_tls.go`).
@@ -20,7 +21,8 @@ package struct CertificatePolicy: Equatable, Sendable {
         case unusable(reason: String)
     }
 
-    /// Go's limit for presented certificates, which bounds the time of a signature check (`crypto/tls`, `checkKeySize`).
+    /// Go's limit for presented certificates, which bounds the time of a signature check (`crypto/tls`,
+    /// `checkKeySize`).
     static let maxRSABitCount = 8192
 
     /// Authorities of clients; nil if clients need no certificate.

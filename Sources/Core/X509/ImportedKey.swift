@@ -1,7 +1,8 @@
 internal import COpenSSL
 internal import Primitives
 
-/// Calls `body`, and removes its errors from OpenSSL's queue. They would otherwise fail the thread's next TLS operation.
+/// Calls `body`, and removes its errors from OpenSSL's queue. They would otherwise fail the thread's next TLS
+/// operation.
 func discardingOpenSSLErrors<Value>(_ body: () -> Value) -> Value {
     ERR_set_mark()
     defer { ERR_pop_to_mark() }

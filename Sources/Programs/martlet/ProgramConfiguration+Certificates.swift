@@ -33,8 +33,8 @@ extension ProgramConfiguration {
         try Self.checkCertificates(files, server.peerListenURLs)
     }
 
-    /// Removes all rules for the certificates of peers, because no authority signs generated certificates. etcd ignores the rules
-    /// silently.
+    /// Removes all rules for the certificates of peers, because no authority signs generated certificates. etcd ignores
+    /// the rules silently.
     private mutating func dropPeerRestrictions(_ files: inout CertificateFiles) {
         let rules = [files.authorities, files.revocations] + files.allowedCommonNames + files.allowedHosts
         if files.requiresClientCertificate || rules.contains(where: { !$0.isEmpty }) {
@@ -93,8 +93,8 @@ extension ProgramConfiguration {
         return files
     }
 
-    /// Warns about URLs without TLS, for which the certificates have no effect, and about rules for certificates that clients do
-    /// not need.
+    /// Warns about URLs without TLS, for which the certificates have no effect, and about rules for certificates that
+    /// clients do not need.
     private mutating func noteIgnoredCertificates(_ files: CertificateFiles, _ urls: [ServerURL], _ side: String) {
         let flag = side == "peer-" ? "--peer-client-cert-auth" : "--client-cert-auth"
         let rules = [files.revocations] + files.allowedHosts + files.allowedCommonNames
@@ -146,8 +146,8 @@ extension ProgramConfiguration {
         server.peerCertificates.protocols = protocols
     }
 
-    /// Limits TLS 1.2 to the supported cipher suites in a list. If there is none, TLS 1.2 is disabled: the default suites would permit
-    /// more than the list does.
+    /// Limits TLS 1.2 to the supported cipher suites in a list. If there is none, TLS 1.2 is disabled: the default
+    /// suites would permit more than the list does.
     private mutating func readCipherSuites(_ names: [String], _ protocols: inout TLSProtocols)
         throws(ConfigurationError)
     {
@@ -172,8 +172,8 @@ extension ProgramConfiguration {
         notes.append(Note("--cipher-suites contains no supported cipher suite of TLS 1.2; only TLS 1.3 is enabled"))
     }
 
-    /// Returns the certificates for discovery; nil if it does not use TLS. As in etcd, the scheme of the first endpoint decides;
-    /// without a scheme, the flags do (etcd v3.6 `client/v3/client.go`, `credentialsForEndpoint`).
+    /// Returns the certificates for discovery; nil if it does not use TLS. As in etcd, the scheme of the first endpoint
+    /// decides; without a scheme, the flags do (etcd v3.6 `client/v3/client.go`, `credentialsForEndpoint`).
     static func discoveryCertificates(_ flags: FlagSet) -> CertificateFiles? {
         var files = CertificateFiles()
         files.certificate = flags.text("discovery-cert")

@@ -4,7 +4,8 @@ internal import EtcdMessages
 internal import Platform
 internal import Primitives
 
-/// `replace-member`. The list of members alone determines the next step, so the command can be repeated after any interruption.
+/// `replace-member`. The list of members alone determines the next step, so the command can be repeated after any
+/// interruption.
 struct ReplaceMemberCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "replace-member",

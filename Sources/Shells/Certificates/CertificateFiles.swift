@@ -1,5 +1,5 @@
-/// Files and rules for the TLS connections of a server: those of its clients (`--cert-file` and others), or those between
-/// members (`--peer-cert-file` and others), which the server also opens itself. Empty paths are not set.
+/// Files and rules for the TLS connections of a server: those of its clients (`--cert-file` and others), or those
+/// between members (`--peer-cert-file` and others), which the server also opens itself. Empty paths are not set.
 package struct CertificateFiles: Hashable, Sendable, CustomStringConvertible {
     /// The server's certificate, followed by those of intermediate authorities.
     package var certificate = ""
@@ -7,8 +7,8 @@ package struct CertificateFiles: Hashable, Sendable, CustomStringConvertible {
     /// The certificate for connections to other members; empty to use `certificate` and `key`.
     package var clientCertificate = ""
     package var clientKey = ""
-    /// Authorities of the other side's certificates. As in etcd, clients must present a certificate if the path is set (etcd
-    /// v3.6 `client/pkg/transport/listener.go`, `ServerConfig`).
+    /// Authorities of the other side's certificates. As in etcd, clients must present a certificate if the path is set
+    /// (etcd v3.6 `client/pkg/transport/listener.go`, `ServerConfig`).
     package var authorities = ""
     package var requiresClientCertificate = false
     /// Revoked certificates, in PEM or DER format.

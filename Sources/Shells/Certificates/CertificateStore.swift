@@ -6,8 +6,8 @@ internal import X509
 
 /// The current certificates of a server. Changed files apply to the next connection; no restart is necessary.
 ///
-/// etcd reads the certificate and the key for each handshake, but the authorities only at the start. Here, all files are
-/// read again if their status has changed. If a new file is invalid or does not match, its previous contents remain
+/// etcd reads the certificate and the key for each handshake, but the authorities only at the start. Here, all files
+/// are read again if their status has changed. If a new file is invalid or does not match, its previous contents remain
 /// in use.
 package final class CertificateStore: Sendable {
     /// Certificates with a number that changes whenever they do.
@@ -19,12 +19,14 @@ package final class CertificateStore: Sendable {
     private struct State {
         var version: Version
         var status: [FileStatus?]
-        /// The reasons why parts of these files are not in use, and the time of the next attempt on the monotonic clock.
+        /// The reasons why parts of these files are not in use, and the time of the next attempt on the monotonic
+        /// clock.
         var failures: [CertificateError] = []
         var retryTime = UInt64.max
     }
 
-    /// Pause in nanoseconds before unusable files are read again. The cause can be transient, such as a lack of descriptors.
+    /// Pause in nanoseconds before unusable files are read again. The cause can be transient, such as a lack of
+    /// descriptors.
     private static let retryNanoseconds: UInt64 = 1_000_000_000
 
     package let files: CertificateFiles

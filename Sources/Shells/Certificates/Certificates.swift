@@ -20,7 +20,8 @@ package struct Certificates: Equatable, Sendable {
             (chain.flatMap { PEM.encode($0, label: "CERTIFICATE") }, PEM.encode(key, label: "PRIVATE KEY"))
         }
 
-        /// Parses two files, which can be the same. Other blocks are ignored (Go 1.26 `crypto/tls/tls.go`, `X509KeyPair`).
+        /// Parses two files, which can be the same. Other blocks are ignored (Go 1.26 `crypto/tls/tls.go`,
+        /// `X509KeyPair`).
         init(certificateFile: Bytes, keyFile: Bytes) throws(CertificateError) {
             chain = PEM.blocks(in: certificateFile).filter { $0.label == "CERTIFICATE" }.map(\.contents)
             guard let first = chain.first else { throw .noCertificate }
@@ -72,8 +73,9 @@ package struct Certificates: Equatable, Sendable {
 
     /// Reads the files again, and returns the reasons why parts of them were not used.
     ///
-    /// The identities, the authorities and the revocations are independent, so that a key that does not match delays no revocation.
-    /// Changes that would lock out clients by accident are not used. They usually result from a file that is being rewritten in place.
+    /// The identities, the authorities and the revocations are independent, so that a key that does not match delays no
+    /// revocation. Changes that would lock out clients by accident are not used. They usually result from a file that
+    /// is being rewritten in place.
     mutating func reload(_ files: CertificateFiles) -> [CertificateError] {
         var failures: [CertificateError] = []
         do {

@@ -10,7 +10,8 @@ package enum ClientAddress {
         let hosts: [String]
     }
 
-    /// Each lookup needs a thread, so their number is limited. All connections with which a peer forwards requests can wait for one.
+    /// Each lookup needs a thread, so their number is limited. All connections with which a peer forwards requests can
+    /// wait for one.
     private static let lookups = SharedLookups<Claim, String?>(maxKeyCount: 64, maxWaiterCount: 1024)
 
     /// Checks a client on another thread.

@@ -3,8 +3,8 @@ package import Environment
 package import Primitives
 internal import X509
 
-/// A certificate that a server generates for itself (`--auto-tls`, `--peer-auto-tls`), with the properties of etcd's (etcd v3.6
-/// `client/pkg/transport/listener.go`, `SelfCert`).
+/// A certificate that a server generates for itself (`--auto-tls`, `--peer-auto-tls`), with the properties of etcd's
+/// (etcd v3.6 `client/pkg/transport/listener.go`, `SelfCert`).
 package struct SelfSignedCertificate: Hashable, Sendable {
     /// Host names and IP addresses for which the certificate is valid.
     package var hosts: [String]

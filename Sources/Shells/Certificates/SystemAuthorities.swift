@@ -2,7 +2,8 @@ internal import Platform
 internal import Primitives
 internal import X509
 
-/// The authorities that apply if no file of authorities is configured (Go 1.26 `crypto/x509/root_unix.go`, `root_linux.go`).
+/// The authorities that apply if no file of authorities is configured (Go 1.26 `crypto/x509/root_unix.go`,
+/// `root_linux.go`).
 enum SystemAuthorities {
     /// Paths of the distributions' bundles, in Go's search order. Only the first readable bundle counts.
     private static let bundles = [
@@ -15,8 +16,8 @@ enum SystemAuthorities {
 
     /// The authorities, which can be empty. As in Go, they are read once, and unusable files are ignored.
     ///
-    /// `SSL_CERT_FILE` replaces the bundle, and `SSL_CERT_DIR` the directories with the same certificates. Only both together
-    /// therefore exclude the authorities of the distribution.
+    /// `SSL_CERT_FILE` replaces the bundle, and `SSL_CERT_DIR` the directories with the same certificates. Only both
+    /// together therefore exclude the authorities of the distribution.
     static let all: TrustedAuthorities = {
         let bundle = (file.isEmpty ? bundles : [file]).lazy.compactMap { try? TextFile.readBytes($0) }.first
         let folders = directories.isEmpty ? defaultDirectories : directories.split(separator: ":").map(String.init)

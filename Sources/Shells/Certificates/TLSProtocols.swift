@@ -2,7 +2,8 @@
 package struct TLSProtocols: Hashable, Sendable {
     package var acceptsTLS12 = true
     package var acceptsTLS13 = true
-    /// Cipher suites for TLS 1.2, with Go's names; empty for the defaults. Those of TLS 1.3 cannot be changed, as in Go.
+    /// Cipher suites for TLS 1.2, with Go's names; empty for the defaults. Those of TLS 1.3 cannot be changed, as in
+    /// Go.
     package var cipherSuites: [String] = []
 
     package init() {}

@@ -1,7 +1,8 @@
 /// A command line with the rules of the Go libraries cobra and pflag, which `etcdutl` and `etcd gateway` use.
 ///
-/// Options can stand before, between and after the commands and arguments. Their formats are `--name=value`, `--name value`,
-/// `-n value`, `-nvalue` and `-n=value`. A switch takes a value only after `=`. All words after `--` are arguments.
+/// Options can stand before, between and after the commands and arguments. Their formats are `--name=value`,
+/// `--name value`, `-n value`, `-nvalue` and `-n=value`. A switch takes a value only after `=`. All words after `--`
+/// are arguments.
 package struct CobraCommandLine {
     /// An option with its long name.
     package struct Option {
@@ -29,7 +30,8 @@ package struct CobraCommandLine {
     /// - Parameters:
     ///   - switches: Names of the boolean options.
     ///   - shorthands: Names of options by their letter.
-    ///   - subcommand: Returns the full name of the subcommand that a word selects below some commands; nil if there is none.
+    ///   - subcommand: Returns the full name of the subcommand that a word selects below some commands; nil if there is
+    ///     none.
     package init(
         _ words: [String], switches: Set<String>, shorthands: [Character: String] = [:],
         subcommand: (_ parents: [String], _ word: String) -> String?
@@ -57,8 +59,8 @@ package struct CobraCommandLine {
         }
     }
 
-    /// Returns the position of the first word that can be a command. The options of a command are unknown until it is found, so
-    /// cobra assumes that each option without `=` has a value.
+    /// Returns the position of the first word that can be a command. The options of a command are unknown until it is
+    /// found, so cobra assumes that each option without `=` has a value.
     private static func firstCommandIndex(in words: [String]) -> Int? {
         var index = 0
         while index < words.count, case let word = words[index], word != "--" {

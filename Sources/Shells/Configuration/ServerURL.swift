@@ -124,7 +124,8 @@ public struct ServerURL: Hashable, Sendable {
 }
 
 extension String {
-    /// Returns the text without leading and trailing white space, such as the line break at the end of a folded YAML scalar.
+    /// Returns the text without leading and trailing white space, such as the line break at the end of a folded YAML
+    /// scalar.
     package func trimmingSpaces() -> String {
         var rest = self[...]
         while rest.first?.isWhitespace == true { rest.removeFirst() }

@@ -8,8 +8,8 @@ package struct URLComparison {
     /// Returns the addresses of a host.
     package var resolve: (_ host: String) throws(Failure) -> [String]
 
-    /// Creates a comparison that repeats failed lookups until 30 s after its first lookup. In Kubernetes, the name of a new pod
-    /// can appear after its start.
+    /// Creates a comparison that repeats failed lookups until 30 s after its first lookup. In Kubernetes, the name of a
+    /// new pod can appear after its start.
     ///
     /// - Parameter isCancelled: Returns true to end the wait.
     package init(isCancelled: @escaping () -> Bool = { false }) {

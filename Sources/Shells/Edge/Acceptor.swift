@@ -7,8 +7,8 @@ package struct AcceptorSettings: Sendable {
     package var handshakeTimeoutNanoseconds: UInt64 = 10_000_000_000
     /// Maximum number of TLS handshakes in progress. `HandshakeBudget` selects the handshakes that end above a limit.
     package var maxHandshakeCount = 4096
-    /// Maximum memory of the handshakes in progress, in bytes. An ordinary handshake needs about 80 KiB, but a few bytes of input can
-    /// cost hundreds.
+    /// Maximum memory of the handshakes in progress, in bytes. An ordinary handshake needs about 80 KiB, but a few
+    /// bytes of input can cost hundreds.
     package var maxHandshakeByteCount = 256 << 20
     /// Whether listeners set SO_REUSEPORT (`--socket-reuse-port`).
     package var sharesPorts = false
@@ -34,8 +34,8 @@ package struct PortServices: Sendable {
 
 /// Accepts connections, performs their TLS handshakes, and passes each to the server of its protocol.
 ///
-/// It has a separate thread, so that handshakes and certificates never delay established connections. Clients, peers and probes
-/// have separate acceptors.
+/// It has a separate thread, so that handshakes and certificates never delay established connections. Clients, peers
+/// and probes have separate acceptors.
 ///
 /// `@unchecked Sendable`: `listeners` changes only before the start, and only the acceptor's thread uses `loop`.
 package final class Acceptor: @unchecked Sendable {
@@ -80,7 +80,8 @@ package final class Acceptor: @unchecked Sendable {
         poller.enqueue { [loop, listeners] in loop.start(listeners) }
     }
 
-    /// Stops the thread, and closes the listeners and the connections that no server has taken. Repeated calls have no effect.
+    /// Stops the thread, and closes the listeners and the connections that no server has taken. Repeated calls have no
+    /// effect.
     package func close() {
         poller.enqueue { [loop] in loop.stop() }
         thread.stop()

@@ -226,7 +226,8 @@ final class AcceptorLoop {
             guard let hosts = identity?.hostsToResolve, !hosts.isEmpty, let host = connection.origin.host else {
                 return verified(arrival, rejection: nil)
             }
-            // The lookups follow the proof of the key, so that a stranger cannot cause them with a member's certificate.
+            // The lookups follow the proof of the key, so that a stranger cannot cause them with a member's
+            // certificate.
             arrival.state = .resolving
             nonisolated(unsafe) let finish = { [self] (reason: String?) in verified(arrival, rejection: reason) }
             ClientAddress.check(address: host, hosts: hosts) { [poller] reason in
@@ -279,7 +280,8 @@ final class AcceptorLoop {
         return services.grpc[nextServer % services.grpc.count]
     }
 
-    /// Closes a connection so that its last output arrives. With unread input, the system would reset the connection instead.
+    /// Closes a connection so that its last output arrives. With unread input, the system would reset the connection
+    /// instead.
     private func reject(_ arrival: Arrival) {
         _ = unsafe arrival.connection.socket.read(into: UnsafeMutableRawBufferPointer(poller.readBuffer))
         drop(arrival)
@@ -296,7 +298,8 @@ final class AcceptorLoop {
         arrivals.remove(number: arrival.number)
         handshakes.remove(number: arrival.number)
         if let timer = arrival.timer { poller.cancel(timer) }
-        // A network can end connections faster than it has turns. A cleaning visits all steps, so it waits for as many ended ones.
+        // A network can end connections faster than it has turns. A cleaning visits all steps, so it waits for as many
+        // ended ones.
         if arrival.isQueued { endedStepCount += 1 }
         guard endedStepCount > arrivals.count else { return }
         endedStepCount = 0

@@ -1,7 +1,8 @@
 internal import X509
 
 extension Connection {
-    /// Starts or continues a TLS handshake on a connection from `pair`, for the fuzzer. Returns true once it is complete.
+    /// Starts or continues a TLS handshake on a connection from `pair`, for the fuzzer. Returns true once it is
+    /// complete.
     package func continueHandshake(_ context: TLSContext, asServer: Bool) throws(NetworkError) -> Bool {
         guard !isClosed else { throw .closed }
         let session =

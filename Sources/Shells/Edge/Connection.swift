@@ -4,8 +4,8 @@ package import Primitives
 
 /// A connection with or without TLS. Reads and writes never block.
 ///
-/// An `Acceptor` or a `Dialer` establishes the connection on its own thread, and passes it to its owner. The owner attaches it to a
-/// poller, and must close it.
+/// An `Acceptor` or a `Dialer` establishes the connection on its own thread, and passes it to its owner. The owner
+/// attaches it to a poller, and must close it.
 ///
 /// `@unchecked Sendable`: one thread at a time owns the connection.
 package final class Connection: @unchecked Sendable {
@@ -42,7 +42,8 @@ package final class Connection: @unchecked Sendable {
 
     /// Creates two connections with each other in memory. Returns nil if no descriptors are available.
     ///
-    /// - Parameter client: The connection whose requests the pair forwards. The pair uses the client's origin and budget.
+    /// - Parameter client: The connection whose requests the pair forwards. The pair uses the client's origin and
+    ///   budget.
     package static func pair(for client: Connection? = nil) -> (Connection, Connection)? {
         var descriptors: [Int32] = [-1, -1]
         guard unsafe socketpair(AF_UNIX, SocketOptions.type, 0, &descriptors) == 0 else { return nil }
@@ -58,8 +59,8 @@ package final class Connection: @unchecked Sendable {
 
     // MARK: Events
 
-    /// Calls `observer` in a poll whenever the connection may have input or accept output. It is also called once at the start.
-    /// Returns false if the system has no memory for this.
+    /// Calls `observer` in a poll whenever the connection may have input or accept output. It is also called once at
+    /// the start. Returns false if the system has no memory for this.
     package func attach(to poller: Poller, _ observer: @escaping () -> Void) -> Bool {
         assertAlways(self.poller == nil && !isClosed, "a connection has one poller")
         let isObserved = poller.observe(socket.descriptor, watchesOutput: true) { [self] readiness in
@@ -135,8 +136,8 @@ package final class Connection: @unchecked Sendable {
         if unsentByteCount == 0 { _ = shutdown(socket.descriptor, Int32(SHUT_WR)) } else { flush() }
     }
 
-    /// Closes the connection, and drops its unsent output. Like Go, it does not wait for the other side. Repeated calls have no
-    /// effect.
+    /// Closes the connection, and drops its unsent output. Like Go, it does not wait for the other side. Repeated calls
+    /// have no effect.
     package func close() {
         guard !exchange(&isClosed, with: true) else { return }
         if let tls = tls.take() {

@@ -1,7 +1,8 @@
 internal import HTTP2Filter
 internal import Primitives
 
-/// The protocol of a connection, determined from its first bytes after TLS, like in etcd's cmux (etcd v3.6 `server/embed/serve.go`).
+/// The protocol of a connection, determined from its first bytes after TLS, like in etcd's cmux (etcd v3.6
+/// `server/embed/serve.go`).
 ///
 /// The protocol that a TLS client has negotiated does not matter. Proxies offer both, and some clients offer none.
 package enum ConnectionProtocol: Hashable, Sendable {

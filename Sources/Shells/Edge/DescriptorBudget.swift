@@ -1,7 +1,8 @@
 internal import Glibc
 internal import Synchronization
 
-/// The file descriptors that the connections of one kind may use, so that no single kind excludes the others or the member's files.
+/// The file descriptors that the connections of one kind may use, so that no single kind excludes the others or the
+/// member's files.
 ///
 /// The system always assigns the lowest free descriptor. A descriptor's number therefore shows how many are in use.
 ///
@@ -39,7 +40,8 @@ package final class DescriptorBudget: Sendable {
             }
     }
 
-    /// The number of connections that a server should keep, so that a new one still finds a descriptor and can replace an idle one.
+    /// The number of connections that a server should keep, so that a new one still finds a descriptor and can replace
+    /// an idle one.
     package var maxKeptCount: Int { maxCount - maxCount / 4 }
 
     private static var processLimit: Int32 {

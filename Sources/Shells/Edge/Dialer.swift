@@ -29,7 +29,8 @@ package struct Dialer: Sendable {
     private let settings: Settings
     private let poller: Poller
 
-    /// Creates a dialer. Its connections end when changed files no longer permit their server, as long as the poller runs.
+    /// Creates a dialer. Its connections end when changed files no longer permit their server, as long as the poller
+    /// runs.
     package init(_ settings: Settings, on poller: Poller) {
         self.settings = settings
         self.poller = poller

@@ -1,7 +1,8 @@
 /// Connections in the order in which they yield a limited resource: the oldest connection of the largest network first.
 ///
-/// A flood from a few addresses therefore replaces only its own connections. Networks with fewer than 16 connections count as equal,
-/// so that a flood from many addresses cannot make an ordinary client the largest. All operations take constant time on average.
+/// A flood from a few addresses therefore replaces only its own connections. Networks with fewer than 16 connections
+/// count as equal, so that a flood from many addresses cannot make an ordinary client the largest. All operations take
+/// constant time on average.
 package struct EvictionOrder<Element> {
     private static var minCrowdCount: Int { 16 }
 
@@ -14,7 +15,8 @@ package struct EvictionOrder<Element> {
 
     package var count: Int { all.count }
 
-    /// The next connection to evict. Its network has more than half as many connections as any other, unless all have few.
+    /// The next connection to evict. Its network has more than half as many connections as any other, unless all have
+    /// few.
     package var first: Element? { crowds.last?.oldest.flatMap { networks[$0]?.oldest } ?? all.oldest?.element }
 
     /// Whether `first` is chosen for the size of its network, and not only for its age.

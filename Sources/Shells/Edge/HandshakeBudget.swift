@@ -19,7 +19,8 @@ struct HandshakeBudget<Handshake> {
 
     /// The handshake that must end next; nil while the limits hold.
     ///
-    /// Large handshakes yield first only above a quarter of the memory. A flood of ordinary ones thus cannot exclude a long chain.
+    /// Large handshakes yield first only above a quarter of the memory. A flood of ordinary ones thus cannot exclude a
+    /// long chain.
     var excess: Handshake? {
         if all.byteCount > maxByteCount, large.byteCount > maxByteCount / 4 { return large.order.first }
         return all.byteCount > maxByteCount || all.order.count > maxCount ? all.order.first : nil

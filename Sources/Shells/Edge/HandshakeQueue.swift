@@ -1,7 +1,7 @@
 /// The order in which an acceptor performs the steps of handshakes. One step with hostile certificates can take 0.3 s.
 ///
-/// Networks take turns. Those from which a verified certificate has come share half of the time, so that strangers delay a known peer
-/// by one step, however many addresses they have. Times are in nanoseconds on a monotonic clock.
+/// Networks take turns. Those from which a verified certificate has come share half of the time, so that strangers
+/// delay a known peer by one step, however many addresses they have. Times are in nanoseconds on a monotonic clock.
 struct HandshakeQueue<Element> {
     /// The steps of a group of networks.
     private struct Steps {
@@ -17,7 +17,8 @@ struct HandshakeQueue<Element> {
         /// The earliest time of the next step; `max` if there is none.
         var nextTime: UInt64 { first.isEmpty && further.isEmpty ? .max : pauseEnd }
 
-        /// Handshakes in progress mostly precede new handshakes, which could otherwise evict them. Neither kind can exclude the other.
+        /// Handshakes in progress mostly precede new handshakes, which could otherwise evict them. Neither kind can
+        /// exclude the other.
         mutating func next() -> Element? {
             if furtherCount < Self.furtherCountPerFirst || first.isEmpty, let element = further.next() {
                 furtherCount += 1
@@ -36,8 +37,8 @@ struct HandshakeQueue<Element> {
     /// Maximum number of known networks. A further one replaces an arbitrary one.
     static var maxKnownCount: Int { 16_384 }
 
-    /// Duration that no ordinary step exceeds. After a longer step, its group pauses for the excess, so that the acceptor can accept and
-    /// read the connections that have arrived meanwhile.
+    /// Duration that no ordinary step exceeds. After a longer step, its group pauses for the excess, so that the
+    /// acceptor can accept and read the connections that have arrived meanwhile.
     static var ordinaryNanoseconds: UInt64 { 10_000_000 }
 
     private var knownNetworks: Set<UInt64> = []

@@ -3,8 +3,8 @@ internal import Platform
 
 /// An address on which a server listens: a host with a TCP port, or the path of a Unix socket.
 package enum ListenAddress: Hashable, Sendable, CustomStringConvertible {
-    /// The host is a name, an IPv4 address, or an IPv6 address without brackets. An empty host means all addresses. Port 0
-    /// lets the system choose a port.
+    /// The host is a name, an IPv4 address, or an IPv6 address without brackets. An empty host means all addresses.
+    /// Port 0 lets the system choose a port.
     case tcp(host: String, port: UInt16)
     /// An existing socket at the path is removed, as in etcd (etcd v3.6 `client/pkg/transport/unix_listener.go`).
     case unixSocket(path: String)

@@ -3,10 +3,12 @@ internal import CPlatform
 
 /// Keeps OpenSSL's own rules away from certificates, so that only `CertificatePolicy` decides about them.
 enum OpenSSLCertificate {
-    /// The library context of all handshakes, in which OpenSSL leaves the keys of certificates encoded; nil without memory.
+    /// The library context of all handshakes, in which OpenSSL leaves the keys of certificates encoded; nil without
+    /// memory.
     ///
-    /// OpenSSL would decode all keys of a chain before it calls the policy. A key on a curve with chosen parameters takes 0.4 s, and one
-    /// message can contain 265 of them. With OpenSSL 3.0, even an ordinary key takes a fifth of the time of a connection.
+    /// OpenSSL would decode all keys of a chain before it calls the policy. A key on a curve with chosen parameters
+    /// takes 0.4 s, and one message can contain 265 of them. With OpenSSL 3.0, even an ordinary key takes a fifth of
+    /// the time of a connection.
     nonisolated(unsafe) static let library = unsafe martlet_openssl_new_context_without_decoders()
 
     /// Decodes the key of a certificate that the policy has accepted. Returns false if the key is not supported.
@@ -39,14 +41,15 @@ enum OpenSSLCertificate {
         return count > 0 ? unsafe d2i_KeyParams(NID_X9_62_id_ecPublicKey, nil, &start, Int(count)) : nil
     }
 
-    /// Makes a certificate usable in every handshake. Its encoding stays the same. Must precede any other use of the certificate.
+    /// Makes a certificate usable in every handshake. Its encoding stays the same. Must precede any other use of the
+    /// certificate.
     ///
-    /// Outside of its verification, OpenSSL requires `digitalSignature` for a key on an elliptic curve (TLS 1.2), and a signature whose
-    /// algorithm the other side has listed (TLS 1.3). Go requires neither. OpenSSL reads both from a summary that it computes once, so
-    /// the extensions and a rare algorithm are replaced during this computation.
+    /// Outside of its verification, OpenSSL requires `digitalSignature` for a key on an elliptic curve (TLS 1.2), and a
+    /// signature whose algorithm the other side has listed (TLS 1.3). Go requires neither. OpenSSL reads both from a
+    /// summary that it computes once, so the extensions and a rare algorithm are replaced during this computation.
     ///
-    /// - Parameter isOwn: False for the other side's certificate. Its signature is irrelevant, and a summary of its real extensions can
-    ///   take seconds.
+    /// - Parameter isOwn: False for the other side's certificate. Its signature is irrelevant, and a summary of its
+    ///   real extensions can take seconds.
     static func exempt(_ certificate: OpaquePointer?, isOwn: Bool) {
         ERR_set_mark()
         defer { ERR_pop_to_mark() }
@@ -73,7 +76,8 @@ enum OpenSSLCertificate {
         }
     }
 
-    /// Whether Go lists the algorithm of a certificate's signature. A copy is examined, because this computes the summary.
+    /// Whether Go lists the algorithm of a certificate's signature. A copy is examined, because this computes the
+    /// summary.
     private static func hasUsualSignature(_ certificate: OpaquePointer?) -> Bool {
         guard let copy = unsafe X509_dup(certificate) else { return false }
         defer { unsafe X509_free(copy) }

@@ -8,8 +8,8 @@ internal import Synchronization
 
 /// The sockets, timers and tasks of one thread.
 ///
-/// The thread that calls `poll` owns the poller, and can do other work between two polls. Only `wake`, `enqueue`, `schedule` and
-/// `cancel` may be called by other threads. Times are in nanoseconds on CLOCK_MONOTONIC.
+/// The thread that calls `poll` owns the poller, and can do other work between two polls. Only `wake`, `enqueue`,
+/// `schedule` and `cancel` may be called by other threads. Times are in nanoseconds on CLOCK_MONOTONIC.
 ///
 /// `@unchecked Sendable`: tasks and timers are under a lock, and only the owner uses the other variables.
 @safe
@@ -82,8 +82,8 @@ package final class Poller: @unchecked Sendable {
 
     // MARK: Descriptors
 
-    /// Calls `observer` whenever the state of a descriptor changes, and once at the start. Returns false if the system has no
-    /// memory for this.
+    /// Calls `observer` whenever the state of a descriptor changes, and once at the start. Returns false if the system
+    /// has no memory for this.
     func observe(_ descriptor: Int32, watchesOutput: Bool, _ observer: @escaping (martlet_readiness) -> Void) -> Bool {
         guard martlet_epoll_add(epoll, descriptor, watchesOutput) == 0 else { return false }
         observers += repeatElement(nil, count: max(0, Int(descriptor) + 1 - observers.count))
@@ -94,7 +94,8 @@ package final class Poller: @unchecked Sendable {
     /// Ends the observation of a descriptor, which must precede its close.
     func forget(_ descriptor: Int32) {
         _ = martlet_epoll_remove(epoll, descriptor)
-        // The next user of the descriptor must not receive this one's events. The poller's own descriptor has no observer.
+        // The next user of the descriptor must not receive this one's events. The poller's own descriptor has no
+        // observer.
         for index in undelivered where ready[index].descriptor == descriptor { ready[index].descriptor = event }
         // A closed poller has no observers.
         if descriptor < observers.count { observers[Int(descriptor)] = nil }
@@ -152,8 +153,8 @@ package final class Poller: @unchecked Sendable {
 
     // MARK: Polling
 
-    /// Waits for an event, a task, a timer or `wake`, at most until the timeout. Then notifies the observers, and runs tasks and
-    /// timers for about 2 ms each.
+    /// Waits for an event, a task, a timer or `wake`, at most until the timeout. Then notifies the observers, and runs
+    /// tasks and timers for about 2 ms each.
     package func poll(timeoutNanoseconds: UInt64) {
         adopt()
         let start = Self.time()
@@ -208,7 +209,8 @@ package final class Poller: @unchecked Sendable {
         return nil
     }
 
-    /// Timers receive at least as much time as the earlier work of the poll. Slow tasks could otherwise delay timeouts without a limit.
+    /// Timers receive at least as much time as the earlier work of the poll. Slow tasks could otherwise delay timeouts
+    /// without a limit.
     private func runTimers() {
         guard let first = nextAction() else { return }
         let start = Self.time()

@@ -4,8 +4,8 @@ internal import X509
 
 /// The results of a policy for the certificates that it has accepted in the current second.
 ///
-/// The policy is pure, so equal arguments have equal results. Clients often open many connections at once with one certificate, and
-/// its signature costs 7 % of a connection.
+/// The policy is pure, so equal arguments have equal results. Clients often open many connections at once with one
+/// certificate, and its signature costs 7 % of a connection.
 final class RecentIdentities: Sendable {
     private struct State {
         var unixSeconds: Int64 = 0

@@ -85,11 +85,11 @@ struct SocketName {
 /// The options of sockets.
 enum SocketOptions {
     static let type = Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue)
-    /// Idle time in seconds before the system probes whether the other side still exists, and between two probes (etcd v3.6
-    /// `client/pkg/transport/keepalive_listener.go`).
+    /// Idle time in seconds before the system probes whether the other side still exists, and between two probes (etcd
+    /// v3.6 `client/pkg/transport/keepalive_listener.go`).
     private static let keepaliveSeconds: Int32 = 30
-    /// Time in milliseconds after which a connection that accepts no output is closed. Linux's nine keepalive probes take the same
-    /// time.
+    /// Time in milliseconds after which a connection that accepts no output is closed. Linux's nine keepalive probes
+    /// take the same time.
     private static let writeTimeoutMilliseconds: Int32 = 300_000
 
     /// Sets the options of a TCP connection. Accepted connections inherit them from their listener.

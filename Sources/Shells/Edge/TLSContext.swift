@@ -55,7 +55,8 @@ package final class TLSContext: Sendable {
 
     static func unixSeconds() -> Int64 { RealClock().unixNanoseconds() / 1_000_000_000 }
 
-    /// Returns the configuration for a new connection. If OpenSSL does not support a changed certificate, only the policy changes.
+    /// Returns the configuration for a new connection. If OpenSSL does not support a changed certificate, only the
+    /// policy changes.
     func current() -> TLSConfiguration {
         let version = store.current()
         let (configuration, failure) = state.withLock { state -> (TLSConfiguration, NetworkError?) in
@@ -88,14 +89,16 @@ package final class TLSContext: Sendable {
         }
     }
 
-    /// Removes a connection. This must precede the close of its descriptor, which another connection could then receive.
+    /// Removes a connection. This must precede the close of its descriptor, which another connection could then
+    /// receive.
     func forget(_ descriptor: Int32) {
         state.withLock { _ = $0.connections.removeValue(forKey: descriptor) }
     }
 
     /// Ends the connections that changed authorities or revocation lists no longer permit, until the poller closes.
     ///
-    /// The files must be the same in two consecutive checks, because a file that is being written can lack an authority.
+    /// The files must be the same in two consecutive checks, because a file that is being written can lack an
+    /// authority.
     func watchFiles(on poller: Poller, previousVersion: UInt64? = nil) {
         poller.schedule(at: Poller.time() + Self.checkNanoseconds) { [self] isDue in
             guard isDue else { return }

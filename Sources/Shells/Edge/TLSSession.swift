@@ -19,10 +19,11 @@ final class TLSSession {
     private static let recordByteCount = 16_384
     /// Size in bytes of the encrypted output after which it is sent, although more follows.
     private static let flushByteCount = 3 * recordByteCount
-    /// Maximum number of the socket's reads in a turn, which suffices for 64 KiB of data. OpenSSL would otherwise not return as long
-    /// as records without data arrive.
+    /// Maximum number of the socket's reads in a turn, which suffices for 64 KiB of data. OpenSSL would otherwise not
+    /// return as long as records without data arrive.
     private static let maxReadCount = 5
-    /// Maximum number of messages such as key updates between two records with data, as in Go. A turn ends after as many.
+    /// Maximum number of messages such as key updates between two records with data, as in Go. A turn ends after as
+    /// many.
     private static let maxMessageCount = 16
 
     let ssl: OpaquePointer
@@ -113,13 +114,15 @@ final class TLSSession {
         return .complete(identity)
     }
 
-    /// Counts a message of the handshake protocol, and keeps the certificates. OpenSSL's copies can have another encoding.
+    /// Counts a message of the handshake protocol, and keeps the certificates. OpenSSL's copies can have another
+    /// encoding.
     ///
-    /// Only this callback precedes OpenSSL's parser, and it cannot end the handshake. It therefore erases a rejected message in OpenSSL's
-    /// buffer, which causes the alert `decode error`.
+    /// Only this callback precedes OpenSSL's parser, and it cannot end the handshake. It therefore erases a rejected
+    /// message in OpenSSL's buffer, which causes the alert `decode error`.
     private func received(_ message: UnsafeMutableRawBufferPointer) {
         turn.messageCount += 1
-        // OpenSSL reports a message only if it is valid in the current state, so there is at most one with certificates.
+        // OpenSSL reports a message only if it is valid in the current state, so there is at most one with
+        // certificates.
         guard unsafe message.first == UInt8(SSL3_MT_CERTIFICATE) else { return }
         let body = unsafe UnsafeMutableRawBufferPointer(rebasing: message.dropFirst(Int(SSL3_HM_HEADER_LENGTH)))
         switch unsafe CertificateMessage.chain(in: Bytes(body), isTLS13: SSL_version(ssl) == TLS1_3_VERSION) {
@@ -176,7 +179,8 @@ final class TLSSession {
 
     private static var flood: NetworkError { .tls("tls: too many unexpected messages") }
 
-    /// Reads from the socket for OpenSSL. Returns `wouldBlock` at a limit; the owner reads again while `mayHaveInput` is true.
+    /// Reads from the socket for OpenSSL. Returns `wouldBlock` at a limit; the owner reads again while `mayHaveInput`
+    /// is true.
     private func readSocket(into buffer: UnsafeMutableRawBufferPointer) -> Connection.Input {
         guard turn.readCount < Self.maxReadCount, turn.messageCount <= Self.maxMessageCount else { return .wouldBlock }
         turn.readCount += 1

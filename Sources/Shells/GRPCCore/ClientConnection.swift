@@ -3,7 +3,8 @@ internal import Edge
 internal import HTTP2Filter
 internal import Primitives
 
-/// Moves the bytes of one HTTP/2 connection between its socket, its filter and the backends. Used only on the loop's thread.
+/// Moves the bytes of one HTTP/2 connection between its socket, its filter and the backends. Used only on the loop's
+/// thread.
 ///
 /// ```
 ///   socket <──> HTTP2Filter <──┬──> CoreEndpoint <──> gRPC core
@@ -15,8 +16,8 @@ internal import Primitives
 final class ClientConnection {
     private enum Phase {
         case open
-        /// The last frame is written. Input is discarded until the client closes the connection, or until the deadline. With unread
-        /// input, the system would reset the connection and drop the last output.
+        /// The last frame is written. Input is discarded until the client closes the connection, or until the deadline.
+        /// With unread input, the system would reset the connection and drop the last output.
         case lingering(deadline: UInt64, undeliveredByteCount: Int)
         case closed
     }
@@ -77,7 +78,8 @@ final class ClientConnection {
     /// Whether the socket is closed and the core has ended all calls.
     var isFinished: Bool { socket.isClosed && !hasStreamsToReset && endpoint?.isDestroyed != false }
 
-    /// Responses wait in the backends while the client does not read. Only the frames that its input causes can exceed this limit.
+    /// Responses wait in the backends while the client does not read. Only the frames that its input causes can exceed
+    /// this limit.
     private var maxUnsentByteCount: Int { 4 * context.settings.outputChunkByteCount }
 
     private var acceptsInput: Bool { socket.unsentByteCount + (pipe?.unsentByteCount ?? 0) <= maxUnsentByteCount }

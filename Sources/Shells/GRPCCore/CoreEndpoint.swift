@@ -5,8 +5,8 @@ internal import Synchronization
 
 /// The core's end of a client connection, in memory. The core reads the filter's output from it, and writes its own.
 ///
-/// The core starts at most one read at a time, on any thread, and the loop completes it. A write completes at once, because the
-/// filter's windows limit the output.
+/// The core starts at most one read at a time, on any thread, and the loop completes it. A write completes at once,
+/// because the filter's windows limit the output.
 ///
 /// `@unchecked Sendable`: see `output`.
 @safe
@@ -40,7 +40,8 @@ final class CoreEndpoint: @unchecked Sendable {
     private let events: CoreEvents
     private let state = Mutex(State())
     private let heldByteCount = Atomic(0)
-    /// The core's output, which the lock of `state` protects, and the output that the loop is sending. They exchange their memory.
+    /// The core's output, which the lock of `state` protects, and the output that the loop is sending. They exchange
+    /// their memory.
     private let output = UnsafeMutablePointer<grpc_slice_buffer>.allocate(capacity: 2)
     private var taken: UnsafeMutablePointer<grpc_slice_buffer> { unsafe output + 1 }
 

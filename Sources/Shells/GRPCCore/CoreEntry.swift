@@ -2,8 +2,8 @@ internal import CGRPC
 internal import CGRPCShim
 internal import Primitives
 
-/// Runs functions within the core's "execution context", which its private functions require. The core postpones its own work until
-/// such a function returns, and then writes to each endpoint once.
+/// Runs functions within the core's "execution context", which its private functions require. The core postpones its
+/// own work until such a function returns, and then writes to each endpoint once.
 @safe
 struct CoreEntry {
     private let queue: OpaquePointer?
@@ -19,7 +19,8 @@ struct CoreEntry {
             nil)
     }
 
-    /// - Parameter announcesCalls: True if new calls can result. The core would otherwise announce them on another thread.
+    /// - Parameter announcesCalls: True if new calls can result. The core would otherwise announce them on another
+    ///   thread.
     func run(announcesCalls: Bool, _ body: () -> Void) {
         withoutActuallyEscaping(body) { body in
             var work = Work(body: body)

@@ -6,8 +6,9 @@ internal import Synchronization
 
 /// The notifications of the core. It appends them from any thread, nearly always the loop's, and the loop takes them.
 ///
-/// Debian's build of the core searches all pending operations of a completion queue for each completion. With 10,000 idle
-/// streams, each waiting for a message, this cost 4-5 us per call. Batches that call a function on completion avoid the queue.
+/// Debian's build of the core searches all pending operations of a completion queue for each completion. With 10,000
+/// idle streams, each waiting for a message, this cost 4-5 us per call. Batches that call a function on completion
+/// avoid the queue.
 final class CoreEvents: Sendable {
     struct Completion {
         let tag: CompletionTag

@@ -3,8 +3,9 @@ package import Primitives
 
 /// Statistics of calls by method, as grpc-ecosystem's Prometheus interceptors count them.
 ///
-/// The numbers are in arrays, by the method's index in the server's list. A call counts as soon as its method and its first
-/// message are known to be valid. As in grpc-go, calls of unknown methods and messages that are too long do not count.
+/// The numbers are in arrays, by the method's index in the server's list. A call counts as soon as its method and its
+/// first message are known to be valid. As in grpc-go, calls of unknown methods and messages that are too long do not
+/// count.
 package struct GRPCCallCounts: Sendable {
     /// Statistics of one method.
     package struct Method: Sendable {

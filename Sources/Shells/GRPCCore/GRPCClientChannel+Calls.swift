@@ -6,7 +6,8 @@ extension GRPCClientChannel {
 
     /// Makes a unary call and waits for its response.
     ///
-    /// The call fails with `DeadlineExceeded` after the timeout, and with `Unavailable` if the server cannot be reached.
+    /// The call fails with `DeadlineExceeded` after the timeout, and with `Unavailable` if the server cannot be
+    /// reached.
     package func call(
         _ path: String, message: Bytes, metadata: [GRPCMetadataEntry] = [], timeoutNanoseconds: UInt64 = 10_000_000_000
     ) -> Result<Bytes, GRPCStatus> {

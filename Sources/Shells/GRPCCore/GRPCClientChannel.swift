@@ -5,8 +5,9 @@ internal import Primitives
 
 /// A gRPC client with one connection to one server, for tests, benchmarks and tools.
 ///
-/// Several calls can be in progress at the same time. `poll` delivers the events of all calls. `call` and `nextEvent` wait for
-/// the events of one call, and keep those of other calls for the next `poll`. Only `waker` may be used by other threads.
+/// Several calls can be in progress at the same time. `poll` delivers the events of all calls. `call` and `nextEvent`
+/// wait for the events of one call, and keep those of other calls for the next `poll`. Only `waker` may be used by
+/// other threads.
 @safe
 package final class GRPCClientChannel {
     let channel: OpaquePointer

@@ -3,11 +3,11 @@ internal import DequeModule
 internal import Edge
 internal import Primitives
 
-/// The connections of a server take turns. A turn is one batch of input and one chunk of output, including the requests that the
-/// batch contains. The real time of these turns, not an estimate, limits a poll.
+/// The connections of a server take turns. A turn is one batch of input and one chunk of output, including the requests
+/// that the batch contains. The real time of these turns, not an estimate, limits a poll.
 extension GRPCServer {
-    /// Maximum number of new connections per poll. Clients that reconnect again and again wait behind each other in the port's
-    /// queue, and not in front of established connections.
+    /// Maximum number of new connections per poll. Clients that reconnect again and again wait behind each other in the
+    /// port's queue, and not in front of established connections.
     private static let maxConnectionsPerPoll = 4
 
     func admitConnections() {
@@ -77,7 +77,8 @@ extension GRPCServer {
         requestByteCount += byteCount - exchange(&connection.countedByteCount, with: byteCount)
     }
 
-    /// Closes connections until their requests fit into the budget again: the largest ones of the network that uses the most.
+    /// Closes connections until their requests fit into the budget again: the largest ones of the network that uses the
+    /// most.
     ///
     /// It frees a sixteenth more than necessary, so that the search is rare.
     private func limitMemory() {

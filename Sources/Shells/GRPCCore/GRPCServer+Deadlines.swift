@@ -13,11 +13,11 @@ struct CallDeadline: Comparable {
 
 /// Deadlines of clients' calls.
 ///
-/// The core's own check is disabled: it also aborts calls whose response is being sent. grpc-go, and therefore etcd, completes
-/// such a response, which a slow client may still be reading.
+/// The core's own check is disabled: it also aborts calls whose response is being sent. grpc-go, and therefore etcd,
+/// completes such a response, which a slow client may still be reading.
 extension GRPCServer {
-    /// Clients cancel their calls at the deadline. The grace period lets the cancellation arrive first, so that the call counts
-    /// as `Canceled`, as it usually does in etcd.
+    /// Clients cancel their calls at the deadline. The grace period lets the cancellation arrive first, so that the
+    /// call counts as `Canceled`, as it usually does in etcd.
     private static let deadlineGraceNanoseconds: UInt64 = 10_000_000
     /// Maximum number of deadlines of completed calls in the heap, in addition to one per call.
     private static let maxStaleDeadlineCount = 1024

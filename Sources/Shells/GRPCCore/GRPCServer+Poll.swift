@@ -6,8 +6,8 @@ package import Primitives
 internal import Synchronization
 
 extension GRPCServer {
-    /// Waits for an event, `Poller.wake` or the timeout, and then handles events for about `turnNanoseconds`. Returns the number of
-    /// completions; it may return early with 0.
+    /// Waits for an event, `Poller.wake` or the timeout, and then handles events for about `turnNanoseconds`. Returns
+    /// the number of completions; it may return early with 0.
     ///
     /// - Parameter waitEnded: Called after a wait, before the events that ended it are handled.
     @discardableResult

@@ -8,8 +8,8 @@ extension GRPCServer {
 
     /// Checks that the core's private interface works as `CGRPCShim/core_private.cc` declares it.
     ///
-    /// A call passes through a connection in memory. It must find its connection, which determines its user, and its response must
-    /// arrive with the filter's fields only. The method is unknown, so that no metric counts the call.
+    /// A call passes through a connection in memory. It must find its connection, which determines its user, and its
+    /// response must arrive with the filter's fields only. The method is unknown, so that no metric counts the call.
     func passesSelfTest() -> Bool {
         guard let (client, socket) = Connection.pair(), client.attach(to: poller, {}) else { return false }
         defer { client.close() }

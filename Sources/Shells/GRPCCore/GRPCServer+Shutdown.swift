@@ -8,8 +8,8 @@ extension GRPCServer {
     /// True if no call and no connection is left after `beginDrain`.
     package var isDrained: Bool { isDraining && connections.isEmpty && activeCalls == 0 }
 
-    /// Rejects new connections and calls, and sends GOAWAY to clients. Calls in progress continue: the owner polls until
-    /// `isDrained`, and calls `cancelAllCalls` after its own timeout.
+    /// Rejects new connections and calls, and sends GOAWAY to clients. Calls in progress continue: the owner polls
+    /// until `isDrained`, and calls `cancelAllCalls` after its own timeout.
     package func beginDrain() {
         if isDraining || isClosed { return }
         isDraining = true
@@ -20,8 +20,8 @@ extension GRPCServer {
         for connection in connections.values { connection.beginDrain() }
     }
 
-    /// Cancels all calls in progress and closes all connections. Only after `beginDrain`. The following polls notify the
-    /// handler.
+    /// Cancels all calls in progress and closes all connections. Only after `beginDrain`. The following polls notify
+    /// the handler.
     package func cancelAllCalls() {
         assertAlways(isDraining, "calls are cancelled only while draining")
         if isClosed { return }
@@ -49,8 +49,8 @@ extension GRPCServer {
         close()
     }
 
-    /// Cancels all calls in progress without notifying the handler, and frees everything except the poller, which the owner may
-    /// still use and must close. Repeated calls have no effect.
+    /// Cancels all calls in progress without notifying the handler, and frees everything except the poller, which the
+    /// owner may still use and must close. Repeated calls have no effect.
     package func close() {
         if isClosed { return }
         assertAlways(!isPolling, "a server is not closed from its callbacks")
@@ -61,7 +61,8 @@ extension GRPCServer {
 
     private static let closingPollNanoseconds: UInt64 = 1_000_000
 
-    /// Takes the remaining completions, which arrive soon because all calls are cancelled, and frees the core's objects.
+    /// Takes the remaining completions, which arrive soon because all calls are cancelled, and frees the core's
+    /// objects.
     private func finishClosing() {
         isClosed = true
         let shutdown = CompletionStorage()

@@ -47,7 +47,8 @@ extension GRPCServer {
         CallID(index: UInt32(slot), generation: slots[slot].generation)
     }
 
-    /// Adds a batch of operations, which starts after the turn of a connection, at the end of the poll, or together with 63 others.
+    /// Adds a batch of operations, which starts after the turn of a connection, at the end of the poll, or together
+    /// with 63 others.
     @inline(__always)
     func start(_ operations: Int, slot: Int, event: CompletionTag.Event) {
         slots[slot].pendingCompletions += 1
@@ -83,7 +84,8 @@ extension GRPCServer {
         start(MARTLET_RECEIVE_CLOSE, slot: slot, event: .close)
     }
 
-    /// Requests the next message of a bidirectional stream, or a notification of its end if no message is wanted or expected.
+    /// Requests the next message of a bidirectional stream, or a notification of its end if no message is wanted or
+    /// expected.
     ///
     /// A pending request for a message also completes when the stream ends.
     func startRead(slot: Int) {

@@ -11,11 +11,11 @@ struct UnreadResponse {
 
 /// A limit for the memory of large responses that clients do not read.
 ///
-/// It has no effect until all unread responses together exceed `maxUnreadByteCount`. A new one then replaces those that should have
-/// been read by now, or is rejected.
+/// It has no effect until all unread responses together exceed `maxUnreadByteCount`. A new one then replaces those that
+/// should have been read by now, or is rejected.
 extension GRPCServer {
-    /// Notes the size of a response, and returns the slot of its call. Returns nil if the call has ended, or was rejected because
-    /// there is no memory.
+    /// Notes the size of a response, and returns the slot of its call. Returns nil if the call has ended, or was
+    /// rejected because there is no memory.
     ///
     /// A response that exceeds the limit on its own is permitted while there are no others.
     func admitResponse(to call: CallID, byteCount: Int, memoryByteCount: Int) -> Int? {
@@ -44,7 +44,8 @@ extension GRPCServer {
             CallDeadline(time: endOfTransfer(byteCount: byteCount) + settings.loanTimeoutNanoseconds, call: call))
     }
 
-    /// Ends the calls that have used lent memory for too long. The loop does not wake up for this, because most have ended.
+    /// Ends the calls that have used lent memory for too long. The loop does not wake up for this, because most have
+    /// ended.
     func endOverdueLoans() {
         while let first = loanDeadlines.min, first.time <= now {
             loanDeadlines.removeMin()

@@ -14,7 +14,8 @@ internal import Synchronization
 /// ```swift
 /// let server = try GRPCServer(methods: [GRPCMethod(path: "/etcdserverpb.KV/Range", kind: .unary)], settings: .init())
 /// let acceptor = try Acceptor(name: "acceptor", settings: .init(), budget: DescriptorBudget(.clients))
-/// try acceptor.listen(on: ListenAddress(host: "127.0.0.1", port: 2379), serving: .init(grpc: [server.connectionPort.sink()]))
+/// let address = ListenAddress(host: "127.0.0.1", port: 2379)
+/// try acceptor.listen(on: address, serving: .init(grpc: [server.connectionPort.sink()]))
 /// acceptor.start()
 /// let poller = server.poller                   // for other threads: append work to a queue, then poller.wake()
 /// while running {
@@ -29,16 +30,17 @@ internal import Synchronization
 ///
 /// * `close`, `drain` and `poll` must not be called from a callback. All other functions may.
 /// * Only `poller`, `connectionPort`, `counts` and the functions of `CallCounter` may be used from other threads.
-/// * The handler identifies a call by its `CallID`, and responds from the callback or later. Functions ignore the ID of a call
-///   that has ended, so that a response may cross with the client's cancellation.
-/// * A unary call gets one `respond` or `fail`. A stream gets any number of `send`s, each after the `sendCompleted` of the last,
-///   and one `finish`, also while the client still sends.
+/// * The handler identifies a call by its `CallID`, and responds from the callback or later. Functions ignore the ID of
+///   a call that has ended, so that a response may cross with the client's cancellation.
+/// * A unary call gets one `respond` or `fail`. A stream gets any number of `send`s, each after the `sendCompleted` of
+///   the last, and one `finish`, also while the client still sends.
 /// * The server allocates no memory per call in addition to the core's: slots are reused.
 ///
 /// ## Responses of the server itself
 ///
-/// The server responds to calls of unknown methods and to messages that are too long, both with grpc-go's error texts, which
-/// clients and tests match. It ends calls at their deadline, and implements the health service `grpc.health.v1.Health`.
+/// The server responds to calls of unknown methods and to messages that are too long, both with grpc-go's error texts,
+/// which clients and tests match. It ends calls at their deadline, and implements the health service
+/// `grpc.health.v1.Health`.
 @safe
 package final class GRPCServer: CallTransport {
     /// A method registered with the core. The health service's methods follow the owner's.
@@ -83,7 +85,8 @@ package final class GRPCServer: CallTransport {
     var deadlines = Heap<CallDeadline>()
     /// Number of calls that have arrived and whose slots are not free yet.
     var activeCalls = 0
-    /// Total size in bytes of the slots' unread responses, and the earliest of their deadlines. Some of these may have been read.
+    /// Total size in bytes of the slots' unread responses, and the earliest of their deadlines. Some of these may have
+    /// been read.
     var unreadByteCount = 0
     var nextUnreadDeadline = UInt64.max
     /// Deadlines of responses with lent memory. Most of them have been read.

@@ -6,8 +6,8 @@ internal import Synchronization
 ///
 /// Several calls before the loop wakes up have the effect of one.
 ///
-/// It starts an empty batch on a call of an unconnected channel. The core completes such a batch at once, which wakes the
-/// thread that waits for the queue. `@unchecked Sendable`: the pointers are used only under the lock.
+/// It starts an empty batch on a call of an unconnected channel. The core completes such a batch at once, which wakes
+/// the thread that waits for the queue. `@unchecked Sendable`: the pointers are used only under the lock.
 @safe
 package final class GRPCWaker: @unchecked Sendable {
     private let isWoken = Atomic<Bool>(false)

@@ -62,8 +62,8 @@ struct HealthService {
         [0x08, status.rawValue]
     }
 
-    /// Returns true if an encoded `HealthCheckRequest` concerns the whole server, false for another service, and nil if the
-    /// request is malformed.
+    /// Returns true if an encoded `HealthCheckRequest` concerns the whole server, false for another service, and nil if
+    /// the request is malformed.
     static func concernsServer(_ message: RawSpan) -> Bool? {
         var reader = FieldReader(Bytes(copying: message))
         var isServer = true

@@ -28,7 +28,8 @@ struct ReceivedMessage: ~Copyable {
 
     var isCompressed: Bool { unsafe martlet_received_compression(buffer) != GRPC_COMPRESS_NONE }
 
-    /// Calls `body` with the message if it has at most `limit` bytes. Copies the bytes only if they arrived in several chunks.
+    /// Calls `body` with the message if it has at most `limit` bytes. Copies the bytes only if they arrived in several
+    /// chunks.
     consuming func withMessage(limit: Int, _ body: (RawSpan) -> Void) -> Outcome {
         func deliver(_ message: RawSpan) -> Outcome {
             if let error = MessageFraming.rejection(of: message, limit: limit) { return .rejected(error) }
@@ -56,8 +57,8 @@ struct ReceivedMessage: ~Copyable {
 
     /// Decompresses a message and calls `body` with it if it has at most `limit` bytes.
     ///
-    /// The length at the end of gzip data is checked first. Decompressing up to the limit takes 2 ms, and a few kilobytes can
-    /// contain gigabytes.
+    /// The length at the end of gzip data is checked first. Decompressing up to the limit takes 2 ms, and a few
+    /// kilobytes can contain gigabytes.
     private static func unpack(
         _ packed: UnsafeRawBufferPointer, isGzip: Bool, limit: Int, _ body: (RawSpan) -> Void
     ) -> Outcome {
@@ -74,7 +75,8 @@ struct ReceivedMessage: ~Copyable {
         return .delivered
     }
 
-    /// Length of the decompressed data modulo 2^32, as the last four bytes state it (RFC 1952, 2.3.1); 0 if it is not gzip data.
+    /// Length of the decompressed data modulo 2^32, as the last four bytes state it (RFC 1952, 2.3.1); 0 if it is not
+    /// gzip data.
     private static func gzipLength(_ packed: UnsafeRawBufferPointer) -> Int {
         guard packed.count >= gzipOverheadByteCount, unsafe packed.starts(with: gzipMagic) else { return 0 }
         let offset = packed.count - MemoryLayout<UInt32>.size

@@ -57,8 +57,9 @@ enum Slices {
         unsafe grpc_slice_unref(owner)
     }
 
-    /// Calls `body` with the bytes of slices in order. Short slices, of which the core writes about ten per response, are joined in
-    /// temporary memory. Only runs of at least `HTTP2Filter.minLentByteCount` bytes are the slices' own memory.
+    /// Calls `body` with the bytes of slices in order. Short slices, of which the core writes about ten per response,
+    /// are joined in temporary memory. Only runs of at least `HTTP2Filter.minLentByteCount` bytes are the slices' own
+    /// memory.
     static func forEachRun(of slices: UnsafeMutableBufferPointer<grpc_slice>, _ body: (UnsafeRawBufferPointer) -> Void)
     {
         guard let first = slices.baseAddress else { return }
@@ -90,8 +91,8 @@ enum Slices {
     /// Creates a slice with a reference to the bytes.
     static func lend(_ bytes: Bytes) -> grpc_slice {
         let lent = LentBytes(bytes)
-        // The pointer stays valid outside the closure: the object owns the array, and nothing changes it until the core calls
-        // back from any thread.
+        // The pointer stays valid outside the closure: the object owns the array, and nothing changes it until the core
+        // calls back from any thread.
         return unsafe lent.bytes.withUnsafeBytes { buffer in
             unsafe grpc_slice_new_with_user_data(
                 UnsafeMutableRawPointer(mutating: buffer.baseAddress), buffer.count,

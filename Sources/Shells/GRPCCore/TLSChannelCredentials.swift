@@ -4,8 +4,8 @@ internal import Platform
 internal import Primitives
 internal import X509
 
-/// Creates the credentials of a client that uses TLS. The core performs the handshake, and `CertificatePolicy` decides about the
-/// server, as on all other connections.
+/// Creates the credentials of a client that uses TLS. The core performs the handshake, and `CertificatePolicy` decides
+/// about the server, as on all other connections.
 enum TLSChannelCredentials {
     private final class Verifier {
         let policy: CertificatePolicy
@@ -32,8 +32,8 @@ enum TLSChannelCredentials {
     ///
     /// - Parameter host: The name or address of the server; nil for a Unix socket.
     static func create(_ certificates: Certificates, host: String?) -> OpaquePointer? {
-        // The provider takes ownership of the pairs, the options take references to the provider and the verifier, and the
-        // credentials take ownership of the options.
+        // The provider takes ownership of the pairs, the options take references to the provider and the verifier, and
+        // the credentials take ownership of the options.
         let options = unsafe grpc_tls_credentials_options_create()
         let pairs = unsafe grpc_tls_identity_pairs_create()
         if let (chain, key) = certificates.client?.pem {

@@ -2,8 +2,8 @@ internal import NIOCore
 internal import NIOPosix
 internal import Synchronization
 
-/// A TCP proxy in front of the members of a cluster: it forwards each connection to one of the endpoints, without looking at
-/// the data (etcd v3.6 `server/proxy/tcpproxy/userspace.go`).
+/// A TCP proxy in front of the members of a cluster: it forwards each connection to one of the endpoints, without
+/// looking at the data (etcd v3.6 `server/proxy/tcpproxy/userspace.go`).
 package final class Gateway: Sendable {
     /// A change of an endpoint's state.
     package enum Event: Sendable {

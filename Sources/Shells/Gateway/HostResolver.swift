@@ -11,8 +11,8 @@ extension ClientBootstrap {
 
 /// Looks up host names for outgoing connections.
 ///
-/// SwiftNIO's resolver has one queue for all names, and keeps the lookups of connections that have timed out. One name without
-/// a response would cut the gateway off from all members.
+/// SwiftNIO's resolver has one queue for all names, and keeps the lookups of connections that have timed out. One name
+/// without a response would cut the gateway off from all members.
 private struct HostResolver: Resolver, Sendable {
     let eventLoop: any EventLoop
 

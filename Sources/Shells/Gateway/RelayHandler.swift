@@ -2,7 +2,8 @@ internal import NIOCore
 
 /// Forwards the bytes that one connection receives to its partner.
 ///
-/// A connection is read only while its partner accepts data, so that no data accumulates in memory. Both channels must have `autoRead` off and share an event loop.
+/// A connection is read only while its partner accepts data, so that no data accumulates in memory. Both channels must
+/// have `autoRead` off and share an event loop.
 final class RelayHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 

@@ -3,7 +3,8 @@ internal import NIOCore
 internal import Primitives
 internal import Synchronization
 
-/// The parts of a channel of SwiftNIO that do not depend on its transport. A subclass implements reads, writes and the close.
+/// The parts of a channel of SwiftNIO that do not depend on its transport. A subclass implements reads, writes and the
+/// close.
 ///
 /// `@unchecked Sendable`: only the event loop uses the variables that are not atomic.
 class BaseChannel: Channel, ChannelCore, @unchecked Sendable {
@@ -16,7 +17,8 @@ class BaseChannel: Channel, ChannelCore, @unchecked Sendable {
     private let isActiveFlag = Atomic(false)
     private let isWritableFlag = Atomic(true)
 
-    /// - Parameter maxUnsentByteCount: Size of the unsent output above which the channel is not writable, until half of it is left.
+    /// - Parameter maxUnsentByteCount: Size of the unsent output above which the channel is not writable, until half of
+    ///   it is left.
     init(on eventLoop: any EventLoop, origin: ConnectionOrigin?, maxUnsentByteCount: Int) {
         self.eventLoop = eventLoop
         self.origin = origin

@@ -5,7 +5,8 @@ extension ByteBuffer {
     /// Storage in bytes that is not worth releasing.
     private static let smallByteCount = 16 << 10
 
-    /// Moves the readable bytes to new storage if they use less than a quarter of theirs. The budgets count only readable bytes.
+    /// Moves the readable bytes to new storage if they use less than a quarter of theirs. The budgets count only
+    /// readable bytes.
     mutating func compact() {
         guard storageCapacity > Self.smallByteCount, readableBytes < storageCapacity / 4 else { return }
         self = ByteBuffer(bytes: readableBytesView)

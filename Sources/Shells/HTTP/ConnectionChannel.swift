@@ -31,7 +31,8 @@ final class ConnectionChannel: BaseChannel, @unchecked Sendable {
     private var isSending = false
     private var isScheduled = false
 
-    /// - Parameter allowsHalfClosure: True to report the end of the input with an event. Otherwise, it closes the channel.
+    /// - Parameter allowsHalfClosure: True to report the end of the input with an event. Otherwise, it closes the
+    ///   channel.
     init(_ connection: Connection, on poller: Poller, maxUnsentByteCount: Int, allowsHalfClosure: Bool) {
         self.connection = connection
         self.poller = poller

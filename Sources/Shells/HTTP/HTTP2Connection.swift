@@ -90,7 +90,8 @@ final class HTTP2Connection: ChannelDuplexHandler {
 
     /// Processes the input of one turn, and schedules the next turn.
     ///
-    /// The input waits while the client does not read. libnghttp2 would keep the unsent header fields of any number of reset streams.
+    /// The input waits while the client does not read. libnghttp2 would keep the unsent header fields of any number of
+    /// reset streams.
     private func receive() {
         guard let context, !isClosing else { return }
         isBlocked = !context.channel.isWritable
@@ -122,7 +123,8 @@ final class HTTP2Connection: ChannelDuplexHandler {
 
     // MARK: Events and output
 
-    /// Delivers the session's events and sends its output, until neither is left. The handlers of streams can cause more of both.
+    /// Delivers the session's events and sends its output, until neither is left. The handlers of streams can cause
+    /// more of both.
     func process() {
         guard !exchange(&isProcessing, with: true) else { return }
         defer { isProcessing = false }
@@ -148,8 +150,8 @@ final class HTTP2Connection: ChannelDuplexHandler {
         }
     }
 
-    /// Discards input until the client closes the connection, or stops receiving the last output. After a close, the client's next frame
-    /// would reset the connection and drop that output.
+    /// Discards input until the client closes the connection, or stops receiving the last output. After a close, the
+    /// client's next frame would reset the connection and drop that output.
     private func linger(earlierCount: Int) {
         guard let context else { return }
         let count = (context.channel as? ConnectionChannel)?.undeliveredByteCount ?? 0

@@ -29,7 +29,8 @@ final class HTTP2Session {
         case failed
     }
 
-    /// Maximum cost of a turn. Each decoded byte of a header field costs 1, because short input can refer to long fields.
+    /// Maximum cost of a turn. Each decoded byte of a header field costs 1, because short input can refer to long
+    /// fields.
     private static let turnCost = 4096
     private static let frameCost = 64
     /// Size in bytes of the input between two checks of the cost. libnghttp2 cannot pause after most frames.
@@ -66,7 +67,8 @@ final class HTTP2Session {
             unsafe nghttp2_session_callbacks_del(callbacks)
         }
         unsafe nghttp2_option_set_no_closed_streams(options, 1)
-        // The library requires `:authority`, which is optional and missing in HAProxy's health checks. `HTTP2Stream` checks requests.
+        // The library requires `:authority`, which is optional and missing in HAProxy's health checks. `HTTP2Stream`
+        // checks requests.
         unsafe nghttp2_option_set_no_http_messaging(options, 1)
         unsafe nghttp2_option_set_max_send_header_block_length(options, 4 * maxHeaderByteCount)
         // Clients cancel watches with resets. The turns limit their cost.

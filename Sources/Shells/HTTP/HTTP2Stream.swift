@@ -77,7 +77,8 @@ final class HTTP2Stream: BaseChannel, @unchecked Sendable {
 
     // MARK: Response
 
-    /// Includes the header of the frame that ends the stream. libnghttp2 holds even an empty one while the window is used up.
+    /// Includes the header of the frame that ends the stream. libnghttp2 holds even an empty one while the window is
+    /// used up.
     override var unsentByteCount: Int {
         if case .sending(_, isEnded: true) = response { bodyByteCount + FrameHeader.byteCount } else { bodyByteCount }
     }
@@ -105,7 +106,8 @@ final class HTTP2Stream: BaseChannel, @unchecked Sendable {
         connection?.process()
     }
 
-    /// Moves a part of the body to the connection's output. Called within libnghttp2, so the handlers are notified later.
+    /// Moves a part of the body to the connection's output. Called within libnghttp2, so the handlers are notified
+    /// later.
     func readBody(into target: UnsafeMutableRawBufferPointer) -> (count: Int, isEnd: Bool) {
         var count = 0
         while count < target.count, var bytes = body.popFirst() {

@@ -27,7 +27,8 @@ package struct HTTPAccess: Sendable {
     /// - Parameters:
     ///   - host: Host name of the request, with or without a port.
     ///   - origin: Value of the `Origin` header, which browsers send.
-    ///   - isSecure: Whether the client has verified the server's certificate. Its request may then contain any host name.
+    ///   - isSecure: Whether the client has verified the server's certificate. Its request may then contain any host
+    ///     name.
     func decide(host: String, origin: String?, isSecure: Bool = false) -> Decision {
         let name = Self.name(of: host)
         if let hosts, !isSecure, !hosts.contains(name) { return .reject(host: name) }
@@ -37,8 +38,8 @@ package struct HTTPAccess: Sendable {
 
     /// Whether a web page sent the request whose origin is not permitted.
     ///
-    /// A browser hides the response from such a page, but the request has already changed data then. The JSON gateway therefore
-    /// rejects it, unlike etcd (CVE-2018-1098).
+    /// A browser hides the response from such a page, but the request has already changed data then. The JSON gateway
+    /// therefore rejects it, unlike etcd (CVE-2018-1098).
     func isForeign(origin: String?) -> Bool {
         guard let origins, let origin else { return false }
         return !origins.contains(origin)

@@ -2,8 +2,8 @@ internal import DequeModule
 package import HTTPMessages
 internal import Synchronization
 
-/// Passes a limited number of calls to a handler at a time, so that a flood of expensive or slow requests cannot delay or exclude the
-/// other work of the handler and of the server.
+/// Passes a limited number of calls to a handler at a time, so that a flood of expensive or slow requests cannot delay
+/// or exclude the other work of the handler and of the server.
 package final class HTTPCallQueue: Sendable {
     private let maxCount: Int
     private let maxActiveCount: Int

@@ -14,8 +14,8 @@ package struct HTTPClientRequest: Sendable {
     package var timeoutMilliseconds: Int64
     /// Maximum length of the response body, in bytes.
     package var maxResponseByteCount = 16 << 20
-    /// Whether the request may be sent twice. Only then may it use an idle connection: if the server is closing it, it is
-    /// unknown whether the request was processed.
+    /// Whether the request may be sent twice. Only then may it use an idle connection: if the server is closing it, it
+    /// is unknown whether the request was processed.
     package var isRepeatable = true
 
     package init(path: String, timeoutMilliseconds: Int64) {
@@ -101,8 +101,8 @@ package final class HTTPClient {
 
     // MARK: Connections
 
-    /// Opens a connection for a handler that writes `HTTPClientRequestPart`s and reads `HTTPClientResponsePart`s. It can
-    /// stream bodies of any length.
+    /// Opens a connection for a handler that writes `HTTPClientRequestPart`s and reads `HTTPClientResponsePart`s. It
+    /// can stream bodies of any length.
     package func connect(to endpoint: HTTPEndpoint, _ handler: any ChannelHandler) -> EventLoopFuture<any Channel> {
         let promise = poller.makePromise(of: Connection.self)
         dialer.connect(to: endpoint) { promise.completeWith($0.mapError { $0 }) }

@@ -12,7 +12,7 @@ internal import Primitives
 ///   idle ----------> reading ------> responding ------------------------------> idle
 ///    |                  |                | |
 ///    |    rejected,     | closed         | | response, connection closes
-///    +------------------+----------------|-+--------> finishing --> closing: output closed, input discarded until it ends
+///    +------------------+----------------|-+--------> finishing --> closing: output closed, input discarded
 ///                                        |
 ///                                        +--> blocked: the client does not read the response; then idle
 ///                                        +--> streaming: a response that lasts as long as the connection
@@ -185,7 +185,8 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         context.fireChannelWritabilityChanged()
     }
 
-    /// Closes the connection if a request is late. Neither the server's own delays count, nor the time for reading a response.
+    /// Closes the connection if a request is late. Neither the server's own delays count, nor the time for reading a
+    /// response.
     private func scheduleTimeout(_ context: ChannelHandlerContext) {
         let limit = TimeAmount.milliseconds(settings.requestTimeoutMilliseconds)
         timer = context.eventLoop.assumeIsolated().scheduleTask(deadline: waitStart + limit) { [weak self] in
@@ -395,8 +396,8 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
 
     // MARK: Responses
 
-    /// Sends the response to the current request, in a later turn of the event loop. If the request is not complete, the
-    /// rest is ignored and the connection is closed.
+    /// Sends the response to the current request, in a later turn of the event loop. If the request is not complete,
+    /// the rest is ignored and the connection is closed.
     package func respond(_ response: HTTPResponse) {
         guard let eventLoop = context?.eventLoop else { return end() }
         let bound = NIOLoopBound(self, eventLoop: eventLoop)
@@ -435,8 +436,8 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         endResponse(context)
     }
 
-    /// Ends the current response. If another request can follow, this waits until the client has read most of the output:
-    /// a single read from the socket can contain thousands of requests.
+    /// Ends the current response. If another request can follow, this waits until the client has read most of the
+    /// output: a single read from the socket can contain thousands of requests.
     private func endResponse(_ context: ChannelHandlerContext) {
         let closes = isLastRequest
         defer { updateResponse(context) }

@@ -2,11 +2,12 @@ internal import Edge
 internal import NIOCore
 internal import Synchronization
 
-/// The resources that the connections of a server share: connection slots, and memory for requests and for unread responses.
+/// The resources that the connections of a server share: connection slots, and memory for requests and for unread
+/// responses.
 ///
-/// A closed connection keeps its slot while its request is still in the core. Otherwise, clients could overload the core
-/// by sending requests and disconnecting. If all slots are in use, a new connection replaces a connection that waits for its
-/// client (`EvictionOrder`), so that idle connections exclude neither probes nor peers.
+/// A closed connection keeps its slot while its request is still in the core. Otherwise, clients could overload the
+/// core by sending requests and disconnecting. If all slots are in use, a new connection replaces a connection that
+/// waits for its client (`EvictionOrder`), so that idle connections exclude neither probes nor peers.
 final class HTTPConnectionTable: Sendable {
     /// Identifies a connection as long as it has a slot.
     struct ID: Hashable, Sendable {
@@ -23,8 +24,9 @@ final class HTTPConnectionTable: Sendable {
     /// Maximum total size of the unread responses to calls, in bytes.
     private static let maxUnreadCallByteCount = 16 << 20
 
-    /// The time for which a connection must have waited before a further stream replaces it. Streams are so cheap that they could
-    /// replace a new connection before its request is read. A flood is not protected from the streams of other networks.
+    /// The time for which a connection must have waited before a further stream replaces it. Streams are so cheap that
+    /// they could replace a new connection before its request is read. A flood is not protected from the streams of
+    /// other networks.
     private static let leastWait = TimeAmount.seconds(1)
 
     private struct Waiting {
@@ -52,8 +54,8 @@ final class HTTPConnectionTable: Sendable {
     private let state: Mutex<State>
     private let maxCount: Int
     private let maxBufferedByteCount: Int
-    /// Memory in bytes that each connection may use even above the limit, so that ordinary requests continue. For all connections,
-    /// it is an eighth of the limit.
+    /// Memory in bytes that each connection may use even above the limit, so that ordinary requests continue. For all
+    /// connections, it is an eighth of the limit.
     private let guaranteedByteCount: Int
 
     init(_ settings: HTTPServerSettings) {
@@ -114,7 +116,8 @@ final class HTTPConnectionTable: Sendable {
         }
     }
 
-    /// Whether an exchange may begin. It can last for days, so an eighth of the slots is reserved for probes and other calls.
+    /// Whether an exchange may begin. It can last for days, so an eighth of the slots is reserved for probes and other
+    /// calls.
     var admitsExchange: Bool {
         state.withLock { $0.channels.count - $0.waiting.count <= maxCount - maxCount / 8 }
     }

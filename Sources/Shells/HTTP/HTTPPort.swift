@@ -49,7 +49,8 @@ package struct HTTPPort: Sendable {
         return (request, .respond(head.method == .OPTIONS ? HTTPResponse(200) : .notFound))
     }
 
-    /// Returns how to handle a request under the port's access rules, and records the origin that may read its response.
+    /// Returns how to handle a request under the port's access rules, and records the origin that may read its
+    /// response.
     private func decide(_ request: inout ReceivedRequest, isSecure: Bool, _ connection: HTTPConnection) -> HTTPAction {
         let content = request.content
         let upgrade = webSockets.flatMap { WebSocketUpgrade(content, port: $0) }.map(HTTPAction.upgrade)
@@ -77,8 +78,8 @@ package enum HTTPAction {
     case respond(HTTPResponse)
     /// Passes the complete request to a function. Its body is buffered up to a limit, or ignored if the limit is nil.
     case call(maxBodyByteCount: Int?, (HTTPCall) -> Void)
-    /// Passes the complete request to a function, which returns the observer of the client. The response can consist of several
-    /// parts.
+    /// Passes the complete request to a function, which returns the observer of the client. The response can consist of
+    /// several parts.
     case exchange(maxBodyByteCount: Int, (HTTPExchange) -> @Sendable (HTTPExchange.Event) -> Void)
     /// Passes the body in chunks to a receiver, which calls `HTTPConnection.respond`.
     case receive(any HTTPBodyReceiver)

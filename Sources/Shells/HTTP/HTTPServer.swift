@@ -13,9 +13,11 @@ package struct HTTPServerSettings: Sendable {
     package var maxBufferedByteCount = 512 << 20
     /// Maximum number of open connections and streams (`HTTPConnectionTable`).
     package var maxConnectionCount = 4096
-    /// Maximum number of concurrent streams of a connection with HTTP/2, unless `HTTP2Filter` limits them. The default is Go's.
+    /// Maximum number of concurrent streams of a connection with HTTP/2, unless `HTTP2Filter` limits them. The default
+    /// is Go's.
     package var maxStreamCount: UInt32 = 250
-    /// Maximum total size of the long responses of exchanges that wait for their clients, in bytes. A single one may be longer.
+    /// Maximum total size of the long responses of exchanges that wait for their clients, in bytes. A single one may be
+    /// longer.
     package var maxUnreadByteCount = 1 << 30
     /// Time in milliseconds that a client has at least for such a response, even if its memory is needed.
     package var readTimeoutMilliseconds: Int64 = 5000
@@ -23,8 +25,8 @@ package struct HTTPServerSettings: Sendable {
     package var inputChunkByteCount = 4096
     /// Maximum time until a connection has sent the head of its next request, and again for its body, in milliseconds.
     package var requestTimeoutMilliseconds: Int64 = 30_000
-    /// Period in milliseconds in which a socket must accept some of a complete response. The kernel accepts more only after
-    /// the client has read a third of its buffer, which can be more than a megabyte.
+    /// Period in milliseconds in which a socket must accept some of a complete response. The kernel accepts more only
+    /// after the client has read a third of its buffer, which can be more than a megabyte.
     package var stalledOutputMilliseconds: Int64 = 300_000
     /// Whether the timeout starts again with each received byte. Necessary for long request bodies.
     package var progressExtendsTimeout = false
@@ -47,8 +49,8 @@ package struct HTTPServerSettings: Sendable {
 
 /// A server for HTTP/1 and HTTP/2 that runs on a poller.
 ///
-/// It takes connections from acceptors and from the HTTP/2 filter (`sink`). Each connection belongs to an `HTTPPort`, which decides
-/// how to handle the requests. The server never blocks its thread.
+/// It takes connections from acceptors and from the HTTP/2 filter (`sink`). Each connection belongs to an `HTTPPort`,
+/// which decides how to handle the requests. The server never blocks its thread.
 package final class HTTPServer: Sendable {
     private let settings: HTTPServerSettings
     private let poller: Poller
@@ -134,7 +136,8 @@ package final class HTTPServer: Sendable {
     /// Whether all connections are closed.
     package var isDrained: Bool { table.isEmpty }
 
-    /// Closes all connections in the next poll, or when the poller closes. Afterwards, no connection may be passed to the server.
+    /// Closes all connections in the next poll, or when the poller closes. Afterwards, no connection may be passed to
+    /// the server.
     package func close() {
         poller.enqueue { [table] in
             for channel in table.channels { channel.close(promise: nil) }

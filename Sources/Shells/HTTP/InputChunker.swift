@@ -1,7 +1,8 @@
 internal import DequeModule
 internal import NIOCore
 
-/// Passes the input of a connection to the decoder in small chunks, one for each `read` and turn. Used only on its event loop.
+/// Passes the input of a connection to the decoder in small chunks, one for each `read` and turn. Used only on its
+/// event loop.
 ///
 /// Pipelined requests that wait take many times as much memory when they are decoded. A read from the socket can return
 /// 64 KiB. After the client's FIN, the channel even reads the whole receive buffer without a request.
@@ -12,7 +13,8 @@ final class InputChunker: ChannelDuplexHandler {
     typealias InboundOut = ByteBuffer
     typealias OutboundIn = NIOAny
 
-    /// Size in bytes of the waiting input above which the connection is closed. A requested read returns less than half as much.
+    /// Size in bytes of the waiting input above which the connection is closed. A requested read returns less than half
+    /// as much.
     static let maxHeldByteCount = 192 << 10
 
     private let chunkByteCount: Int

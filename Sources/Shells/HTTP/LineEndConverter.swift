@@ -2,8 +2,8 @@ internal import NIOCore
 
 /// Converts LF to CRLF in the head of a connection's first request, and then removes itself.
 ///
-/// Go's server accepts both line ends (RFC 9112, section 2.2), and SwiftNIO's decoder only CRLF. Probes in shell scripts, such
-/// as `printf 'GET /health HTTP/1.0\n\n' | nc`, send one request with LF.
+/// Go's server accepts both line ends (RFC 9112, section 2.2), and SwiftNIO's decoder only CRLF. Probes in shell
+/// scripts, such as `printf 'GET /health HTTP/1.0\n\n' | nc`, send one request with LF.
 final class LineEndConverter: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer

@@ -8,7 +8,8 @@ struct OutputProgress {
 
     init(_ settings: HTTPServerSettings) { period = .milliseconds(settings.stalledOutputMilliseconds) }
 
-    /// Samples a channel's output. Returns true if output is unsent, and its size has changed within the permitted period.
+    /// Samples a channel's output. Returns true if output is unsent, and its size has changed within the permitted
+    /// period.
     mutating func update(_ channel: any Channel) -> Bool {
         let byteCount = channel.unsentOutputByteCount
         if byteCount != unsentByteCount { (unsentByteCount, lastChange) = (byteCount, .now()) }

@@ -38,7 +38,8 @@ extension HTTPRequestHead {
         return max(0, fields + 2 * uri.utf8.count - Self.freeByteCount)
     }
 
-    /// The response if the head violates a rule of Go's server for the host or the length of the body (RFC 9112, sections 3.2 and 6.1).
+    /// The response if the head violates a rule of Go's server for the host or the length of the body (RFC 9112,
+    /// sections 3.2 and 6.1).
     var rejection: HTTPResponse? {
         let encodings = headers["transfer-encoding"].map { $0.lowercased() }
         guard encodings.isEmpty || encodings == ["chunked"] || version.minor == 0 else { return .invalidRequest(501) }
@@ -49,8 +50,8 @@ extension HTTPRequestHead {
 
     /// Whether no request may follow on the connection.
     ///
-    /// After CONNECT or an Upgrade header, the decoder treats the rest of the input as another protocol and buffers it. With HTTP/1.0, a
-    /// proxy can have ignored an encoding (RFC 9112, section 6.1).
+    /// After CONNECT or an Upgrade header, the decoder treats the rest of the input as another protocol and buffers it.
+    /// With HTTP/1.0, a proxy can have ignored an encoding (RFC 9112, section 6.1).
     var isLast: Bool {
         !isKeepAlive || method == .CONNECT || headers.contains(name: "upgrade")
             || version.minor == 0 && headers.contains(name: "transfer-encoding")

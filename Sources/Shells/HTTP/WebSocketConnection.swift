@@ -3,12 +3,13 @@ internal import NIOCore
 internal import NIOWebSocket
 internal import Primitives
 
-/// The WebSocket connections of a port. Their clients send the parts of a request as messages, and receive the lines of the response
-/// as messages.
+/// The WebSocket connections of a port. Their clients send the parts of a request as messages, and receive the lines of
+/// the response as messages.
 package struct WebSocketPort: Sendable {
     /// How to handle a connection.
     package struct Action: Sendable {
-        /// Whether the exchange begins at once. Otherwise, it begins with the first message, and other messages are ignored.
+        /// Whether the exchange begins at once. Otherwise, it begins with the first message, and other messages are
+        /// ignored.
         let isStream: Bool
         let request: HTTPRequest
         let open: @Sendable (HTTPExchange) -> @Sendable (HTTPExchange.Event) -> Void

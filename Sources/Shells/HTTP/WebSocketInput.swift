@@ -5,8 +5,8 @@ internal import Primitives
 
 /// The input of a WebSocket connection that its exchange has not received yet. Used only on its event loop.
 ///
-/// Like a request body, the input counts towards the memory that all connections share, and must arrive and be consumed in time. The
-/// connection is closed otherwise. The socket is not read while complete messages wait.
+/// Like a request body, the input counts towards the memory that all connections share, and must arrive and be consumed
+/// in time. The connection is closed otherwise. The socket is not read while complete messages wait.
 final class WebSocketInput: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
@@ -112,8 +112,8 @@ final class WebSocketInput: ChannelDuplexHandler {
 
 /// Copies the frames of a fragmented message before they are collected.
 ///
-/// A frame is a slice of the decoder's buffer. It would keep the control frames around it in memory, which `WebSocketInput` no
-/// longer counts.
+/// A frame is a slice of the decoder's buffer. It would keep the control frames around it in memory, which
+/// `WebSocketInput` no longer counts.
 final class WebSocketFragmentCopier: ChannelInboundHandler {
     typealias InboundIn = WebSocketFrame
     typealias InboundOut = WebSocketFrame

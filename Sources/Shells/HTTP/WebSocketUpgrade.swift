@@ -7,9 +7,10 @@ internal import Primitives
 
 /// The change of a connection from HTTP to WebSocket (RFC 6455, section 4.2).
 ///
-/// No input passes from one protocol to the other. A client must wait for the response, and its connection is closed if it sends
-/// earlier, as in etcd (github.com/gorilla/websocket v1.5.3 `server.go`). SwiftNIO's `HTTPServerUpgradeHandler` forwards such
-/// input instead, which traps if the HTTP decoder has already parsed it as a request.
+/// No input passes from one protocol to the other. A client must wait for the response, and its connection is closed if
+/// it sends earlier, as in etcd (github.com/gorilla/websocket v1.5.3 `server.go`). SwiftNIO's
+/// `HTTPServerUpgradeHandler` forwards such input instead, which traps if the HTTP decoder has already parsed it as a
+/// request.
 package struct WebSocketUpgrade {
     private let action: WebSocketPort.Action
     private let maxMessageByteCount: Int

@@ -23,7 +23,8 @@ enum PeerRequests {
             httpRequest.maxResponseByteCount = 1 << 30
         }
         var endpoints = PeerEndpoints(request.peerURLs).all
-        // Starts with the URL that has not failed yet. Otherwise, each request would wait for the timeouts of earlier URLs.
+        // Starts with the URL that has not failed yet. Otherwise, each request would wait for the timeouts of earlier
+        // URLs.
         if let working = hub.link(request.to)?.endpoints.current, let index = endpoints.firstIndex(of: working) {
             endpoints.swapAt(0, index)
         }

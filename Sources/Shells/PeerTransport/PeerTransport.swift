@@ -12,8 +12,8 @@ package import Store
 
 /// Communicates with the other members over etcd's peer protocol (docs/internals/peer-protocol.md).
 ///
-/// It runs in the poll of the core's thread, so that a Raft message needs no other thread. Only new connections and the files of
-/// snapshots have their own threads.
+/// It runs in the poll of the core's thread, so that a Raft message needs no other thread. Only new connections and the
+/// files of snapshots have their own threads.
 ///
 /// Methods for the core never block. Messages that a peer cannot receive are dropped and the peer is reported as
 /// unreachable, as Raft expects from a network.

@@ -42,7 +42,8 @@ package struct PeerTransportSettings: Sendable {
     /// Maximum number of pipeline messages in flight to a peer; `maxPipelineQueueCount` limits the queued ones.
     package var maxPipelineCount = 4
     package var maxPipelineQueueCount = 64
-    /// Maximum number of idle connections to a peer. With a smaller pool, each burst of forwarded requests would reconnect.
+    /// Maximum number of idle connections to a peer. With a smaller pool, each burst of forwarded requests would
+    /// reconnect.
     package var maxIdleConnectionCount = PeerRequest.maxForwardedCount
     /// Maximum size of received messages that the core has not processed, in bytes. Above it, reading pauses.
     package var maxUnprocessedByteCount = 64 << 20

@@ -8,7 +8,8 @@ package enum ChildProcess {
         package let description: String
     }
 
-    /// Runs a program without a shell, and waits until it succeeds or fails. It shares only the standard streams with this process.
+    /// Runs a program without a shell, and waits until it succeeds or fails. It shares only the standard streams with
+    /// this process.
     ///
     /// - Parameter isCancelled: Returns true to kill the program and its children.
     package static func run(_ arguments: [String], isCancelled: () -> Bool) throws(Failure) {

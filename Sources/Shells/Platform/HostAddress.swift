@@ -37,8 +37,8 @@ package enum HostAddress {
     /// The destination is an address for documentation (RFC 5737). It is routed like any other internet address.
     package static var `default`: String? { source(for: "198.51.100.1") }
 
-    /// Returns addresses in the order of Go's resolver, as far as it selects one of a family: loopback addresses first, and those
-    /// without a route last (RFC 6724, section 6, rules 1 and 8).
+    /// Returns addresses in the order of Go's resolver, as far as it selects one of a family: loopback addresses first,
+    /// and those without a route last (RFC 6724, section 6, rules 1 and 8).
     static func sortedByPreference(_ addresses: [String]) -> [String] {
         let ranks = addresses.map { source(for: $0) == nil ? 2 : isLoopback($0) ? 0 : 1 }
         return (0...2).flatMap { rank in zip(addresses, ranks).filter { $0.1 == rank }.map(\.0) }

@@ -12,7 +12,8 @@ package enum MemoryLock {
 
     /// Locks all pages that the process uses, now and later.
     ///
-    /// The system must permit any amount. Otherwise, the process could not allocate memory once it has reached its limit.
+    /// The system must permit any amount. Otherwise, the process could not allocate memory once it has reached its
+    /// limit.
     package static func lock() throws(LockError) {
         var limit = rlimit()
         _ = unsafe getrlimit(__rlimit_resource_t(__RLIMIT_MEMLOCK.rawValue), &limit)

@@ -16,7 +16,8 @@ extension NameResolver {
         }
     }
 
-    /// Returns the result of `addresses(of:)`, or fails as soon as the wait is cancelled. The C library cannot end a lookup.
+    /// Returns the result of `addresses(of:)`, or fails as soon as the wait is cancelled. The C library cannot end a
+    /// lookup.
     package static func addresses(of host: String, isCancelled: () -> Bool) throws(Failure) -> [String] {
         let outcome = Mutex<Result<[String], Failure>?>(nil)
         lookUp(host) { result in outcome.withLock { $0 = result } }

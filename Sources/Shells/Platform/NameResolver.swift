@@ -53,8 +53,8 @@ package enum NameResolver {
 
     /// Returns all numeric addresses of a host, in the system's order. Blocks like `services`.
     ///
-    /// The C library finds fewer names than Go. It ignores lines of /etc/hosts, and a search domain that responds with REFUSED ends
-    /// its search.
+    /// The C library finds fewer names than Go. It ignores lines of /etc/hosts, and a search domain that responds with
+    /// REFUSED ends its search.
     package static func addresses(of host: String) throws(Failure) -> [String] {
         let listed = HostAddress.sortedByPreference(listedAddresses(of: host))
         if !listed.isEmpty, !prefersNameServer { return listed }
@@ -90,7 +90,8 @@ package enum NameResolver {
         return addresses
     }
 
-    /// Returns the addresses of a name in /etc/hosts. As in Go, a final dot matters only for a name with a single label.
+    /// Returns the addresses of a name in /etc/hosts. As in Go, a final dot matters only for a name with a single
+    /// label.
     private static func listedAddresses(of host: String) -> [String] {
         func absolute(_ name: String) -> String {
             name.lowercased() + (name.contains(".") && !name.hasSuffix(".") ? "." : "")

@@ -6,7 +6,8 @@ package enum ProcessDefaults {
     package static func apply() {
         openStandardStreams()
         raiseFileLimit()
-        // Tools for log rotation send SIGUSR1 or SIGUSR2. If SIGXFSZ is ignored, a write above the limit returns an error.
+        // Tools for log rotation send SIGUSR1 or SIGUSR2. If SIGXFSZ is ignored, a write above the limit returns an
+        // error.
         for number in Array(__libc_current_sigrtmin()...__libc_current_sigrtmax()) + [
             SIGUSR1, SIGUSR2, SIGALRM, SIGVTALRM, SIGXCPU, SIGXFSZ, SIGIO, SIGPWR,
         ] {
@@ -14,7 +15,8 @@ package enum ProcessDefaults {
         }
     }
 
-    /// Replaces closed standard streams by `/dev/null`. A data file would otherwise receive their descriptor, and the log.
+    /// Replaces closed standard streams by `/dev/null`. A data file would otherwise receive their descriptor, and the
+    /// log.
     private static func openStandardStreams() {
         for descriptor in STDIN_FILENO...STDERR_FILENO where fcntl(descriptor, F_GETFD) == -1 {
             _ = unsafe open("/dev/null", O_RDWR)

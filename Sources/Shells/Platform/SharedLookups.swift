@@ -1,9 +1,10 @@
 internal import Synchronization
 
-/// Runs blocking lookups, each key on its own thread, so that a lookup without a response delays no other key. Callers with the
-/// same key share the lookup in progress.
+/// Runs blocking lookups, each key on its own thread, so that a lookup without a response delays no other key. Callers
+/// with the same key share the lookup in progress.
 package final class SharedLookups<Key: Hashable & Sendable, Value: Sendable>: Sendable {
-    /// Receives the result on any thread; nil if there are too many lookups, or the system has no thread for another one.
+    /// Receives the result on any thread; nil if there are too many lookups, or the system has no thread for another
+    /// one.
     package typealias Completion = @Sendable (Value?) -> Void
 
     private enum Admission {

@@ -5,8 +5,8 @@ internal import MonitoringAPI
 /// Serves probes and metrics on `--listen-metrics-urls`.
 ///
 /// Unlike the client port, it accepts connections before the member has joined a quorum, as in etcd (etcd v3.6
-/// `server/embed/etcd.go`, `serveMetrics`). Kubelet would otherwise kill the member during an outage. It has its own thread and its
-/// own descriptors, so that clients cannot delay the probes either.
+/// `server/embed/etcd.go`, `serveMetrics`). Kubelet would otherwise kill the member during an outage. It has its own
+/// thread and its own descriptors, so that clients cannot delay the probes either.
 struct MetricsPort {
     private let http: HTTPServer
     private let acceptor: Acceptor

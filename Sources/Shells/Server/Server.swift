@@ -99,6 +99,7 @@ public final class Server: Sendable {
 
     /// Waits until the member has stopped and released its ports and its data directory.
     ///
-    /// - Throws: `ServerError`, unless the member stopped because of a shutdown request or its removal from the cluster.
+    /// - Throws: `ServerError`, unless the member stopped because of a shutdown request or its removal from the
+    ///   cluster.
     public func waitUntilStopped() async throws { try await stopped.wait() }
 }

@@ -15,7 +15,8 @@ struct HistoryIndex {
     /// A write that may have created a revision.
     struct Candidate {
         var operation: Int
-        /// The lowest revision that it can have created: one above the highest that any client had seen before the call.
+        /// The lowest revision that it can have created: one above the highest that any client had seen before the
+        /// call.
         var leastRevision: Int64
         /// The only revision that it can have created; nil if there are several.
         var onlyRevision: Int64?

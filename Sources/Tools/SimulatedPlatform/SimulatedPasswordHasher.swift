@@ -1,8 +1,8 @@
 internal import Environment
 package import Primitives
 
-/// A fast and deterministic replacement for bcrypt. It offers no security, but like bcrypt, its hashes depend on the salt
-/// and do not contain the password.
+/// A fast and deterministic replacement for bcrypt. It offers no security, but like bcrypt, its hashes depend on the
+/// salt and do not contain the password.
 package struct SimulatedPasswordHasher: PasswordHasher {
     package init() {}
 

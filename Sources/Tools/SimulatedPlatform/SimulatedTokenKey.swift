@@ -1,8 +1,8 @@
 internal import Environment
 package import Primitives
 
-/// A fast and deterministic key for signed tokens. It offers no security. All members of a simulated cluster have the same
-/// key.
+/// A fast and deterministic key for signed tokens. It offers no security. All members of a simulated cluster have the
+/// same key.
 package struct SimulatedTokenKey: TokenKey {
     package init() {}
 

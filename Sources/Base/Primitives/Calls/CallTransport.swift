@@ -32,8 +32,8 @@ package protocol CallTransport: AnyObject {
     /// Ends a stream successfully, after the message in flight.
     func finish(_ call: CallID)
 
-    /// Pauses the messages of a bidirectional stream to slow down its client. One more message may be delivered, unless the
-    /// handler calls this function while it handles a message of the stream.
+    /// Pauses the messages of a bidirectional stream to slow down its client. One more message may be delivered, unless
+    /// the handler calls this function while it handles a message of the stream.
     func pauseReads(_ call: CallID)
 
     /// Resumes the messages of a bidirectional stream. Has no effect if they are not paused.
@@ -55,7 +55,8 @@ package protocol CallTransport: AnyObject {
 
     /// Calls `body` once, with the first value of a request header, or with nil if there is none or the call has ended.
     ///
-    /// The key must be in `CallMetadata.keys`. The value is in the transport's memory and valid only until `body` returns.
+    /// The key must be in `CallMetadata.keys`. The value is in the transport's memory and valid only until `body`
+    /// returns.
     func withMetadata(_ call: CallID, _ key: StaticString, _ body: (RawSpan?) -> Void)
 
     // MARK: Time

@@ -44,8 +44,9 @@ package struct AuditOutput: Sendable {
 }
 
 extension [JSONMember] {
-    /// Adds a name or key that a client has chosen. One that is not UTF-8 becomes Base64 in a member `<name>_base64`. The
-    /// length is limited, so that clients cannot fill the disk with long keys; `<name>_bytes` is then the whole length.
+    /// Adds a name or key that a client has chosen. One that is not UTF-8 becomes Base64 in a member `<name>_base64`.
+    /// The length is limited, so that clients cannot fill the disk with long keys; `<name>_bytes` is then the whole
+    /// length.
     mutating func add(_ name: String, text: Bytes) {
         let maxByteCount = 1024
         let shown = Bytes(text.prefix(maxByteCount))

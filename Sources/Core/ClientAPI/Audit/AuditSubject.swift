@@ -5,7 +5,8 @@ internal import Primitives
 
 /// What a request concerns, for the audit log: keys, leases, users, roles or members.
 ///
-/// The keys are those whose permissions the request needs (`AuthorizedRequest.permittedSenders`), including nested operations.
+/// The keys are those whose permissions the request needs (`AuthorizedRequest.permittedSenders`), including nested
+/// operations.
 struct AuditSubject {
     private(set) var members: [JSONMember] = []
     private let decoder: MessageDecoder

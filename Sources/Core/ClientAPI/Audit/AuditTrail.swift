@@ -54,8 +54,8 @@ final class AuditTrail {
         write(entry.record, result)
     }
 
-    /// Writes the record of a request on a stream. The client's other messages, such as the cancellation of a watch, have
-    /// none.
+    /// Writes the record of a request on a stream. The client's other messages, such as the cancellation of a watch,
+    /// have none.
     ///
     /// - Parameter error: The reason for the end of the stream, if the request ended it.
     func streamReceived(_ call: CallID, _ message: RawSpan, _ error: EtcdError?) {

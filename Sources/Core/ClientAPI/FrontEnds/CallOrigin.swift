@@ -1,6 +1,7 @@
 internal import Primitives
 
-/// The client and the metadata of a call, as far as the services use them. Consecutive calls of a client share this object.
+/// The client and the metadata of a call, as far as the services use them. Consecutive calls of a client share this
+/// object.
 final class CallOrigin {
     let peer: String?
     let commonName: Bytes?

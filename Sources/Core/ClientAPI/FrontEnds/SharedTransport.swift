@@ -1,10 +1,11 @@
 package import Primitives
 
-/// Presents several front ends to the services as one transport. It belongs to the core, and never calls the transport of
-/// another thread.
+/// Presents several front ends to the services as one transport. It belongs to the core, and never calls the transport
+/// of another thread.
 ///
-/// It has its own state of each call, which lags behind that of the front end. Events and commands of a front end stay in order,
-/// so the difference cannot be distinguished from a delay in the network. Slot i of front end f has the index `i * count + f`.
+/// It has its own state of each call, which lags behind that of the front end. Events and commands of a front end stay
+/// in order, so the difference cannot be distinguished from a delay in the network. Slot i of front end f has the index
+/// `i * count + f`.
 package final class SharedTransport: CallTransport, ClientCertificates {
     private struct Slot {
         var generation: UInt32 = 0
@@ -14,7 +15,8 @@ package final class SharedTransport: CallTransport, ClientCertificates {
         var method: MethodIndex?
         var isSending = false
         var isPaused = false
-        /// The few messages that the front end received before it paused the stream. Nil is the end of the client's messages.
+        /// The few messages that the front end received before it paused the stream. Nil is the end of the client's
+        /// messages.
         var held: [Bytes?] = []
     }
 

@@ -121,8 +121,8 @@ final class LockManager {
         return RequestToken(.lock, nextTokenNumber)
     }
 
-    /// Returns the user on whose behalf a call makes its next request. Like etcd, the client is identified for each request,
-    /// because authentication may have been enabled, or the client's token may have become invalid.
+    /// Returns the user on whose behalf a call makes its next request. Like etcd, the client is identified for each
+    /// request, because authentication may have been enabled, or the client's token may have become invalid.
     func sender(_ token: RequestToken) -> Sender {
         guard let call = calls[token] else { return .anonymous }
         // The client of a cancelled call has no metadata any more.

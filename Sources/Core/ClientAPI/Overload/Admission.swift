@@ -8,13 +8,14 @@ internal import Primitives
 ///          ├──> waiting ──next──────^ └──end, nextExpired──^
 ///          └──> rejected: the client has filled the queue
 /// ```
-/// A cost is the estimated number of bytes that a request reads and writes. Each kind of request has a lane with its own
-/// capacity and queue, so that none of them waits for another kind.
+/// A cost is the estimated number of bytes that a request reads and writes. Each kind of request has a lane with its
+/// own capacity and queue, so that none of them waits for another kind.
 package final class Admission {
     /// The kinds of requests. The raw value is the index of their lane.
     private enum Kind: Int, CaseIterable {
         case read, write, list, password
-        /// Read-only transactions can take seconds each, and wait for each other after their admission (`ReadOnlyTxns`).
+        /// Read-only transactions can take seconds each, and wait for each other after their admission
+        /// (`ReadOnlyTxns`).
         case readOnlyTxn, largeReadOnlyTxn
 
         /// - Parameter byteCount: Estimated number of bytes that the request reads.

@@ -8,7 +8,8 @@ extension EtcdServices {
     /// Maximum number of waiting requests that are executed per round of the loop.
     private static let maxAdmittedCount = 256
 
-    /// Returns true if a KV request or a request with a password may be executed now. Otherwise it is dispatched again when it is admitted.
+    /// Returns true if a KV request or a request with a password may be executed now. Otherwise it is dispatched again
+    /// when it is admitted.
     func admit(
         _ method: EtcdMethod, _ message: RawSpan, reading byteCount: Int = 0, isReadOnlyTxn: Bool = false,
         _ token: RequestToken

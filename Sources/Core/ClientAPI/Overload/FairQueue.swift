@@ -2,8 +2,8 @@ internal import DequeModule
 internal import HeapModule
 internal import Primitives
 
-/// Waiting requests. Each client's requests stay in order, and all clients with waiting requests receive the same cost over time
-/// (self-clocked fair queueing; Golestani, 1994).
+/// Waiting requests. Each client's requests stay in order, and all clients with waiting requests receive the same cost
+/// over time (self-clocked fair queueing; Golestani, 1994).
 struct FairQueue {
     struct Request {
         let call: CallID

@@ -108,8 +108,8 @@ package final class MemberChanges: Component {
         }
     }
 
-    /// Queues a change again once this follower has applied all committed entries. The client may have completed the previous
-    /// change at another member, and both the checks and the entry depend on its result.
+    /// Queues a change again once this follower has applied all committed entries. The client may have completed the
+    /// previous change at another member, and both the checks and the entry depend on its result.
     private func catchUp(for waiter: Waiter) {
         guard checkQuorum(for: waiter) else { return }
         reads.afterCommittedEntries(for: waiter.token, deadline: waiter.deadline) { [unowned self] result in
@@ -219,8 +219,8 @@ package final class MemberChanges: Component {
 
     // MARK: Results
 
-    /// Responds to the client whose change was applied or rejected, if it still waits. The response contains the current
-    /// members.
+    /// Responds to the client whose change was applied or rejected, if it still waits. The response contains the
+    /// current members.
     func complete(_ requestID: UInt64, _ result: Result<EncodedResponse, EtcdError>) {
         guard let proposed, proposed.requestID == requestID else { return }
         self.proposed = nil

@@ -3,8 +3,8 @@ internal import EtcdMessages
 internal import Membership
 internal import Primitives
 
-/// Publishes the member's name and client URLs to the cluster at each start, before the member serves clients (etcd v3.6
-/// `server/etcdserver/server.go`, `publishV3`).
+/// Publishes the member's name and client URLs to the cluster at each start, before the member serves clients (etcd
+/// v3.6 `server/etcdserver/server.go`, `publishV3`).
 final class Publication: Component {
     private enum Stage {
         /// The attributes must be proposed once there is a leader.

@@ -6,7 +6,8 @@ internal import Store
 package struct BackupJob: Sendable {
     /// The progress of a job, which can fail after it has saved its state.
     package struct Outcome: Sendable {
-        /// Unix time in seconds of the snapshot of the series that contains the job's state; nil if that state was not saved.
+        /// Unix time in seconds of the snapshot of the series that contains the job's state; nil if that state was not
+        /// saved.
         var snapshotUnixSeconds: Int64?
         /// Nil, although the state was not saved, if a snapshot is needed.
         var problem: String?

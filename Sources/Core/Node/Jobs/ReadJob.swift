@@ -52,8 +52,8 @@ package enum ReadJob: Sendable {
 
 /// The next slices of a long range.
 package struct RangeJob: Sendable {
-    /// Number of slices per job: few enough that other ranges wait only milliseconds, and enough for a typical page of a
-    /// Kubernetes list.
+    /// Number of slices per job: few enough that other ranges wait only milliseconds, and enough for a typical page of
+    /// a Kubernetes list.
     fileprivate static let sliceCount = 16
 
     let token: RequestToken

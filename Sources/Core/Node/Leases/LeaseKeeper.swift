@@ -13,8 +13,8 @@ internal import Raft
 /// has confirmed its leadership and applied all committed entries. Proposals that only a leader may make are dropped if
 /// the term has changed (ordering rule 8). Other members forward their clients' requests to the leader.
 package final class LeaseKeeper: Component {
-    /// A request that only the leader can serve. It comes from a client of this member, or from another member on behalf
-    /// of its client.
+    /// A request that only the leader can serve. It comes from a client of this member, or from another member on
+    /// behalf of its client.
     struct Request {
         enum Kind: Equatable {
             /// Renews the lease. The response is a `LeaseKeepAliveResponse`.
@@ -210,8 +210,8 @@ package final class LeaseKeeper: Component {
         }
     }
 
-    /// Returns the index of a request's lease. If there is no such lease or its clock does not run, it responds to the request
-    /// or forwards it, and returns nil.
+    /// Returns the index of a request's lease. If there is no such lease or its clock does not run, it responds to the
+    /// request or forwards it, and returns nil.
     private func indexToServe(_ request: Request) -> Int? {
         guard let index = state.applier.leases.index(of: request.id) else {
             respondNoLease(request)

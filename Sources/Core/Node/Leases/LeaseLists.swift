@@ -4,7 +4,8 @@ package import Leases
 internal import MVCC
 package import Primitives
 
-/// Sends the responses that list leases or their keys. Jobs sort long lists, one at a time, so that they do not block the loop.
+/// Sends the responses that list leases or their keys. Jobs sort long lists, one at a time, so that they do not block
+/// the loop.
 ///
 /// A request waits without its list, which can be large, and sees the state at the start of its job.
 final class LeaseLists: Component {

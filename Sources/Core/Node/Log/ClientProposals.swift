@@ -5,8 +5,8 @@ internal import Primitives
 
 /// Checks the requests of clients before they are proposed.
 ///
-/// Some etcd releases execute entries that current ones reject (`docs/internals/apply-rules.md`). Such an entry would make
-/// the members of a mixed cluster diverge, so this member rejects the request without proposing it.
+/// Some etcd releases execute entries that current ones reject (`docs/internals/apply-rules.md`). Such an entry would
+/// make the members of a mixed cluster diverge, so this member rejects the request without proposing it.
 package final class ClientProposals {
     private let state: NodeState
     private let proposals: Proposals

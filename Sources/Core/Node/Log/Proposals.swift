@@ -10,8 +10,8 @@ internal import Store
 /// Proposes requests to Raft, and reports their results.
 ///
 /// If this member is a follower, Raft forwards a proposal to the leader. Its result is available when the entry is
-/// applied here. The request ID in the entry identifies the proposal. Without a leader, proposals wait, as in etcd (etcd
-/// v3.6 `server/etcdserver/v3_server.go`).
+/// applied here. The request ID in the entry identifies the proposal. Without a leader, proposals wait, as in etcd
+/// (etcd v3.6 `server/etcdserver/v3_server.go`).
 package final class Proposals: Component {
     typealias Completion = (Result<EncodedResponse, EtcdError>) -> Void
 
@@ -109,8 +109,8 @@ package final class Proposals: Component {
         }
     }
 
-    /// Rejects a change of the member itself that an alarm forbids. A member of etcd 3.5 would execute it if another alarm
-    /// has changed since. `ClientProposals` does the same for clients.
+    /// Rejects a change of the member itself that an alarm forbids. A member of etcd 3.5 would execute it if another
+    /// alarm has changed since. `ClientProposals` does the same for clients.
     private func checkAlarms(for proposal: Proposal) throws(EtcdError) {
         if state.applier.alarms.hasCorrupt, proposal.field == .leaseRevoke || proposal.field == .compaction {
             throw .corrupt
@@ -260,8 +260,8 @@ struct PendingProposals {
         return entry.waiter
     }
 
-    /// Removes and returns the waiters that have timed out, in the order of their arrival. Patient ones wait for another
-    /// `timeout`.
+    /// Removes and returns the waiters that have timed out, in the order of their arrival. Patient ones wait for
+    /// another `timeout`.
     ///
     /// - Parameter leaderTerm: Term in which this member is the leader; nil if it is not.
     mutating func takeExpired(now: UInt64, timeout: UInt64, leaderTerm: Term?) -> [Expired] {

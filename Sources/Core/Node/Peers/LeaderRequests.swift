@@ -5,9 +5,9 @@ internal import Membership
 internal import Primitives
 internal import Raft
 
-/// Forwards client requests from a follower to the leader, because only the leader can serve them: lease renewals, times
-/// to live, and promotions of learners. Failed attempts are repeated until there is a response or the client's deadline
-/// has passed (etcd v3.6 `server/etcdserver/v3_server.go`, `LeaseRenew`, `LeaseTimeToLive`; `server.go`,
+/// Forwards client requests from a follower to the leader, because only the leader can serve them: lease renewals,
+/// times to live, and promotions of learners. Failed attempts are repeated until there is a response or the client's
+/// deadline has passed (etcd v3.6 `server/etcdserver/v3_server.go`, `LeaseRenew`, `LeaseTimeToLive`; `server.go`,
 /// `PromoteMember`).
 ///
 /// ```
@@ -38,14 +38,16 @@ final class LeaderRequests: Component {
         static func < (lhs: Timer, rhs: Timer) -> Bool { (lhs.time, lhs.number) < (rhs.time, rhs.number) }
     }
 
-    /// Maximum number of connections of all followers together. Raft needs the remaining connections of the leader's peer port.
+    /// Maximum number of connections of all followers together. Raft needs the remaining connections of the leader's
+    /// peer port.
     private static let leaderConnectionCount = 3072
     /// Time between a failed attempt and the next one, in nanoseconds.
     private static let retryNanoseconds: UInt64 = 50_000_000
 
     private let state: NodeState
     private let peerRequests: PeerRequests
-    /// The requests whose clients wait, by their numbers. The queues below can also contain the numbers of ended requests.
+    /// The requests whose clients wait, by their numbers. The queues below can also contain the numbers of ended
+    /// requests.
     private var requests: [UInt64: Request] = [:]
     private var numbers: [RequestToken: UInt64] = [:]
     private var lastNumber: UInt64 = 0
@@ -55,7 +57,8 @@ final class LeaderRequests: Component {
     private var deadlines = Heap<Timer>()
     /// The times of the next attempts, in order.
     private var retries: Deque<Timer> = []
-    /// Numbers of attempts in progress, by member. Attempts at a silent former leader therefore do not delay new requests.
+    /// Numbers of attempts in progress, by member. Attempts at a silent former leader therefore do not delay new
+    /// requests.
     private var attemptCounts: [MemberID: Int] = [:]
 
     init(_ state: NodeState, peerRequests: PeerRequests) {

@@ -22,8 +22,8 @@ package struct PeerRequest: Sendable {
         case promote(MemberID, userToken: Bytes? = nil)
     }
 
-    /// Maximum number of requests that a follower forwards to its leader at a time. Each request needs a connection. A higher
-    /// limit would suit a distant leader, but the additional TLS handshakes would delay Raft's messages.
+    /// Maximum number of requests that a follower forwards to its leader at a time. Each request needs a connection. A
+    /// higher limit would suit a distant leader, but the additional TLS handshakes would delay Raft's messages.
     package static let maxForwardedCount = 768
 
     /// Identifies the request in `PeerRequests.completed`.

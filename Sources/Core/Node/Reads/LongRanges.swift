@@ -9,8 +9,8 @@ internal import Store
 /// waiting ──> first job ──> waiting ──> further jobs ──> being sent ──> released
 ///                 └──────────────────────────────────────────┘
 /// ```
-/// Ranges wait while the budget (`NodeSettings.responseByteCount`) is used up. Long records are lent to a response, so its view
-/// stays pinned until it is released.
+/// Ranges wait while the budget (`NodeSettings.responseByteCount`) is used up. Long records are lent to a response, so
+/// its view stays pinned until it is released.
 package final class LongRanges: Component {
     /// A response that the transport has not released.
     private struct Unsent {
@@ -20,10 +20,11 @@ package final class LongRanges: Component {
         var byteCount: Int?
     }
 
-    /// Maximum number of ranges that are read beyond their first job. More would not finish sooner, but each needs memory for its
-    /// response. With only one, all others would wait for the largest.
+    /// Maximum number of ranges that are read beyond their first job. More would not finish sooner, but each needs
+    /// memory for its response. With only one, all others would wait for the largest.
     private static let maxLargeCount = 4
-    /// Time in nanoseconds after which an unsent response no longer delays other ranges. The transport has its own limit for these.
+    /// Time in nanoseconds after which an unsent response no longer delays other ranges. The transport has its own
+    /// limit for these.
     private static let overdueNanoseconds: UInt64 = 5_000_000_000
 
     private let state: NodeState

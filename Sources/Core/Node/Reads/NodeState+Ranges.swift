@@ -10,8 +10,8 @@ extension NodeState {
     func checkRead(_ operation: @autoclosure () -> RaftOperation, _ sender: Sender) throws(MVCCError) {
         do throws(EtcdError) {
             try check(.operation(operation()), sender)
-            // A signed token can be newer than this member's users and roles (etcd v3.6 `server/etcdserver/v3_server.go`,
-            // `doSerialize`).
+            // A signed token can be newer than this member's users and roles (etcd v3.6
+            // `server/etcdserver/v3_server.go`, `doSerialize`).
             let auth = applier.auth
             if auth.isEnabled, case .user(_, let revision?) = sender, revision != auth.revision {
                 throw EtcdError.authOldRevision

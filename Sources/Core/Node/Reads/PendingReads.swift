@@ -63,7 +63,8 @@ struct PendingReads {
     /// Time after which a request without a response is repeated, in nanoseconds (etcd v3.6
     /// `server/etcdserver/read/read.go`, `readIndexRetryTime`).
     static let retryNanoseconds: UInt64 = 500_000_000
-    /// Maximum number of reads of the store that start together. Each can take a millisecond, and thousands can share a read index.
+    /// Maximum number of reads of the store that start together. Each can take a millisecond, and thousands can share a
+    /// read index.
     static let maxReadyCount = 128
 
     var isReadIndexRequested: Bool { !contexts.isEmpty }
@@ -130,8 +131,8 @@ struct PendingReads {
     /// Whether reads of the store are ready, but wait for a later round.
     var hasBacklog: Bool { !backlog.isEmpty }
 
-    /// Removes and returns the reads whose read index is applied. At most `maxReadyCount` of them read the store, so that others,
-    /// such as the renewal of a lease, never wait behind them.
+    /// Removes and returns the reads whose read index is applied. At most `maxReadyCount` of them read the store, so
+    /// that others, such as the renewal of a lease, never wait behind them.
     mutating func takeReady(appliedIndex: LogIndex) -> [Read] {
         var ready: [Read] = []
         while ready.count < Self.maxReadyCount, let key = backlog.popFirst() {

@@ -97,8 +97,8 @@ package final class RangeStreams: Component {
         streams[token] = nil
     }
 
-    /// Returns the next chunk of a stream: encoded fields of a `RangeResponse`. Returns nil if no chunk is complete. The
-    /// stream ends with its last chunk, which is the only one with a header.
+    /// Returns the next chunk of a stream: encoded fields of a `RangeResponse`. Returns nil if no chunk is complete.
+    /// The stream ends with its last chunk, which is the only one with a header.
     package func nextChunk(_ token: RequestToken) -> (chunk: EncodedResponse, isLast: Bool)? {
         guard let stream = streams[token], stream.isChunkReady else { return nil }
         let isLast = stream.cursor.isDone

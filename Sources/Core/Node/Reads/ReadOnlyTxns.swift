@@ -4,13 +4,15 @@ internal import EtcdMessages
 internal import MVCC
 internal import Primitives
 
-/// Executes read-only transactions. A transaction continues in jobs after its first slice, so that it does not block the loop.
+/// Executes read-only transactions. A transaction continues in jobs after its first slice, so that it does not block
+/// the loop.
 ///
 /// ```
 /// first slice ──> waiting ──> first job ──> waiting ──> further jobs
 /// ```
-/// Most transactions end with their first job, and do not wait for large transactions. Only one transaction is beyond its first
-/// job, because its memory has no limit. A transaction waits without a view or a partial response, and then starts again.
+/// Most transactions end with their first job, and do not wait for large transactions. Only one transaction is beyond
+/// its first job, because its memory has no limit. A transaction waits without a view or a partial response, and then
+/// starts again.
 final class ReadOnlyTxns: Component {
     /// Transactions whose jobs run one after another.
     private struct Lane {

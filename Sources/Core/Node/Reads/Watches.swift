@@ -4,8 +4,8 @@ internal import MVCC
 internal import Primitives
 package import Watch
 
-/// Serves watches. The shell takes messages: it requests the next one after `streamReady`, and whenever the transport of
-/// the stream has accepted the previous one. A client that stops reading therefore uses no further memory.
+/// Serves watches. The shell takes messages: it requests the next one after `streamReady`, and whenever the transport
+/// of the stream has accepted the previous one. A client that stops reading therefore uses no further memory.
 package final class Watches: Component {
     private let state: NodeState
     private let hub: WatchHub

@@ -5,9 +5,9 @@ internal import Raft
 internal import Snapshots
 internal import Store
 
-/// Sends snapshots to members that need entries which Raft's log no longer contains: freeze, commit, pin, send (ordering
-/// rule 11). Requests and commits continue meanwhile. Each member receives at most one at a time. Several members can
-/// share a file.
+/// Sends snapshots to members that need entries which Raft's log no longer contains: freeze, commit, pin, send
+/// (ordering rule 11). Requests and commits continue meanwhile. Each member receives at most one at a time. Several
+/// members can share a file.
 package final class PeerSnapshots: Component {
     private struct Waiting {
         var member: MemberID

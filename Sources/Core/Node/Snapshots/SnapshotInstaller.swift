@@ -21,8 +21,8 @@ package final class SnapshotInstaller: Component {
         case idle
         /// Another thread verifies and opens the file. Raft does not know the snapshot yet.
         case preparing(SnapshotPreparation)
-        /// The file is open, but its last entries can have changed the members (`lacksMemberChanges`). The leader's next append
-        /// may contain these entries. The deadline is in nanoseconds of the monotonic clock.
+        /// The file is open, but its last entries can have changed the members (`lacksMemberChanges`). The leader's
+        /// next append may contain these entries. The deadline is in nanoseconds of the monotonic clock.
         case awaitingEntries(SnapshotPreparation, PreparedSnapshot.Opened, deadline: UInt64)
         /// Raft has accepted the snapshot. Its log starts after it, and no entries are applied until the store is
         /// replaced.
@@ -116,8 +116,8 @@ package final class SnapshotInstaller: Component {
 
     // MARK: Raft
 
-    /// Handles an append that starts after the snapshot that is being opened, and returns whether the message is one. Raft's
-    /// rejection would only make the leader send another snapshot.
+    /// Handles an append that starts after the snapshot that is being opened, and returns whether the message is one.
+    /// Raft's rejection would only make the leader send another snapshot.
     func intercept(_ message: RaftMessage) -> Bool {
         guard message.type == .app, message.index > state.raft.log.lastIndex.rawValue else { return false }
         switch stage {
@@ -182,7 +182,8 @@ package final class SnapshotInstaller: Component {
     // MARK: Store
 
     /// Replaces the store with that of a recorded snapshot. If a commit of the old store is in progress, waits for its
-    /// end: the old file is no longer used, but the store thread still writes to it. No other method replaces the store.
+    /// end: the old file is no longer used, but the store thread still writes to it. No other method replaces the
+    /// store.
     ///
     /// - Returns: Whether the store was replaced. `Node` then notifies all components.
     func replaceStore() -> Bool {
@@ -235,7 +236,8 @@ package final class SnapshotInstaller: Component {
 
     /// Removes the file of a snapshot that is not installed.
     private func discard(_ preparation: SnapshotPreparation, _ opened: PreparedSnapshot.Opened? = nil) {
-        // The file of an accepted snapshot receives the name of its last entry, which can differ from that in its message.
+        // The file of an accepted snapshot receives the name of its last entry, which can differ from that in its
+        // message.
         switch stage {
         case .accepted(let current, _), .recording(let current, _):
             if current.record.contents.index == preparation.index { return }

@@ -63,8 +63,8 @@ package struct SnapshotPreparation: Sendable {
     /// Returns the snapshot with a message for the file's last entry.
     ///
     /// A killed etcd can lose its last commit index, although its database contains the entries. As the leader, it then
-    /// announces an earlier entry until it commits a new one, for which it may need this member. The further entries are
-    /// committed, so the leader's log contains them, and it accepts their acknowledgement.
+    /// announces an earlier entry until it commits a new one, for which it may need this member. The further entries
+    /// are committed, so the leader's log contains them, and it accepts their acknowledgement.
     func advanced(to contents: SnapshotContents) -> SnapshotPreparation {
         guard contents.index > index else { return self }
         var advanced = self
@@ -72,15 +72,16 @@ package struct SnapshotPreparation: Sendable {
         return advanced
     }
 
-    /// Returns the members in the message if the leader runs etcd 3.5: that version does not keep the members in the file
-    /// up to date (`MembershipImage`).
+    /// Returns the members in the message if the leader runs etcd 3.5: that version does not keep the members in the
+    /// file up to date (`MembershipImage`).
     private func membersInMessage(for cluster: Cluster) throws(NodeError) -> MembershipImage? {
         guard cluster.storageVersion == nil, let snapshot = message.snapshot else { return nil }
         return try MembershipImage(snapshot, settings)
     }
 
-    /// Takes Raft's configuration from the message, unless later entries have changed it. After a restore, the file may still
-    /// contain the configuration of the old cluster (`Cluster.configuration(after:_:)`). Its members are always correct.
+    /// Takes Raft's configuration from the message, unless later entries have changed it. After a restore, the file may
+    /// still contain the configuration of the old cluster (`Cluster.configuration(after:_:)`). Its members are always
+    /// correct.
     private func correctConfiguration(_ cluster: Cluster, _ contents: inout SnapshotContents) throws(NodeError) {
         guard let state = message.snapshot?.metadata.confState, !contents.confState.hasSameMembers(as: state) else {
             return

@@ -25,10 +25,11 @@ package struct BackupSettings: Sendable {
 
 /// Collects the applied entries, and starts one `BackupJob` at a time.
 ///
-/// Unlike the segments of the WAL, these entries are all committed, and have a time. After a gap, for example because of a snapshot
-/// from the leader, a new series starts.
+/// Unlike the segments of the WAL, these entries are all committed, and have a time. After a gap, for example because
+/// of a snapshot from the leader, a new series starts.
 package final class BackupScheduler: Component {
-    /// Size in bytes of the collected entries that starts a job early, and at which they are dropped because jobs fail or are slow.
+    /// Size in bytes of the collected entries that starts a job early, and at which they are dropped because jobs fail
+    /// or are slow.
     private static let jobByteCount = 16 << 20
     private static let maxByteCount = 256 << 20
 
@@ -46,7 +47,8 @@ package final class BackupScheduler: Component {
     private var isFinishing = false
     /// Time of the next job, in nanoseconds of the monotonic clock.
     private var nextJob: UInt64 = 0
-    /// Unix times in seconds of the newest saved and delivered state, and of its snapshot; 0 if there was none since the start.
+    /// Unix times in seconds of the newest saved and delivered state, and of its snapshot; 0 if there was none since
+    /// the start.
     package private(set) var successUnixSeconds: Int64 = 0
     package private(set) var snapshotUnixSeconds: Int64 = 0
     package private(set) var savedRevision: Int64 = 0
@@ -56,7 +58,8 @@ package final class BackupScheduler: Component {
         self.state = state
         self.backend = backend
         self.settings = settings
-        // These entries can continue the series of the previous process. Their effects are unknown, which revision 0 indicates.
+        // These entries can continue the series of the previous process. Their effects are unknown, which revision 0
+        // indicates.
         let log = state.raft.log
         for entry in log.entries(after: log.compactedIndex, through: log.appliedIndex) {
             add(entry, revision: 0, checksum: 0)

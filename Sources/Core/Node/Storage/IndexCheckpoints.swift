@@ -12,7 +12,8 @@ package final class IndexCheckpoints: Component {
 
     private let state: NodeState
     private let backend: Backend
-    /// An index that is saved once this number of freezes is committed. An index that is ahead of the database is useless.
+    /// An index that is saved once this number of freezes is committed. An index that is ahead of the database is
+    /// useless.
     private var waiting: (file: IndexFile, freezeCount: Int)?
     private var jobCount = 0
     /// The revisions of the last checkpoint; nil if there was none since the start.

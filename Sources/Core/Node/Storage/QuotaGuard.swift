@@ -5,7 +5,8 @@ internal import Store
 
 /// Checks the size of the database before a request is proposed (etcd v3.6 `server/etcdserver/api/v3rpc/quota.go`).
 package final class QuotaGuard {
-    /// Maximum cost of a request that may use the reserve: a lease, a lock, or a leader election or compaction of Kubernetes.
+    /// Maximum cost of a request that may use the reserve: a lease, a lock, or a leader election or compaction of
+    /// Kubernetes.
     private static let smallCost = 1280
 
     private let state: NodeState

@@ -10,7 +10,8 @@ package struct SpaceSettings: Equatable, Sendable {
     package var countsUsedSpace = false
     /// `--quota-reserve-percent`: the part of the quota that only small writes may use.
     package var reservePercent = 0
-    /// `--quota-compaction-retention`: number of revisions that a compaction near the quota keeps; 0 for no such compactions.
+    /// `--quota-compaction-retention`: number of revisions that a compaction near the quota keeps; 0 for no such
+    /// compactions.
     package var retainedRevisionCount: Int64 = 0
     /// `--auto-defrag-free-percent`: the free part of the file that starts a defragmentation; 0 for none.
     package var defragmentationPercent = 0
@@ -20,7 +21,8 @@ package struct SpaceSettings: Equatable, Sendable {
     package init() {}
 }
 
-/// Warns before the database reaches its quota, and optionally performs an operator's steps: compact, defragment, disarm.
+/// Warns before the database reaches its quota, and optionally performs an operator's steps: compact, defragment,
+/// disarm.
 ///
 /// Each member decides for its own file. Compactions and changes of alarms go through the log like those of a client.
 final class SpaceManager: Component {

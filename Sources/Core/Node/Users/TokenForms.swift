@@ -4,7 +4,8 @@ internal import Primitives
 
 /// Chooses the form of simple tokens that the other members accept (`SimpleTokens`).
 ///
-/// The cluster version does not distinguish patch releases, so a member of a 3.5 cluster requests the versions of the others.
+/// The cluster version does not distinguish patch releases, so a member of a 3.5 cluster requests the versions of the
+/// others.
 final class TokenForms {
     /// The version of a member, and the start of the connection during which it was reported.
     private struct Report {
@@ -26,7 +27,8 @@ final class TokenForms {
         self.peerRequests = peerRequests
     }
 
-    /// Calls `completion` with true if a member needs the old form. An unreachable member counts with its last known version.
+    /// Calls `completion` with true if a member needs the old form. An unreachable member counts with its last known
+    /// version.
     func choose(completion: @escaping (_ isOld: Bool) -> Void) {
         let cluster = state.applier.cluster
         if let version = cluster.version, version >= .etcd36 { return completion(false) }

@@ -48,8 +48,8 @@ package final class Users: Component {
 
     var nextDeadline: UInt64 { auth.tokens.nextDeadline }
 
-    /// Identifies the sender of a request by its token. Invalid tokens are logged at most once per second, because a client
-    /// can send any number of them.
+    /// Identifies the sender of a request by its token. Invalid tokens are logged at most once per second, because a
+    /// client can send any number of them.
     func sender(token: Bytes?) -> Sender {
         let sender = auth.sender(token: token, unixSeconds: state.unixSeconds)
         guard sender == .invalidToken else { return sender }
@@ -231,7 +231,8 @@ package final class Users: Component {
         startJobs()
     }
 
-    /// Handles the end of a client's call. If its password still waits, it is not hashed, and the request has no response.
+    /// Handles the end of a client's call. If its password still waits, it is not hashed, and the request has no
+    /// response.
     package func release(_ token: RequestToken) {
         guard !pending.isEmpty, pending.remove(token) != nil else { return }
         if let position = waiting.firstIndex(where: { $0.token == token }) { waiting.remove(at: position) }

@@ -60,8 +60,8 @@ struct ConfigurationFile {
 
     /// Collects the keys of a section and its subsections.
     ///
-    /// etcd converts the file to JSON, which sorts the keys, and its JSON decoder ignores their case. Of several spellings, the
-    /// last one in this order therefore applies.
+    /// etcd converts the file to JSON, which sorts the keys, and its JSON decoder ignores their case. Of several
+    /// spellings, the last one in this order therefore applies.
     ///
     /// - Parameters:
     ///   - prefix: Path of the section with a trailing dot; empty for the top level.

@@ -21,8 +21,8 @@ enum ConfigurationKeys {
     static let sections = [
         "client-transport-security": "embed.securityConfig",
         "peer-transport-security": "embed.securityConfig",
-        // etcd's structure has fields without a name for JSON, which its decoder therefore finds by their names in Go. They are
-        // the only way to set a revocation list in a file.
+        // etcd's structure has fields without a name for JSON, which its decoder therefore finds by their names in Go.
+        // They are the only way to set a revocation list in a file.
         "clienttlsinfo": "transport.TLSInfo",
         "peertlsinfo": "transport.TLSInfo",
         "martlet": "martlet",

@@ -19,8 +19,8 @@ struct Flag: Sendable {
     enum Origin {
         /// A flag of etcd, with a variable and usually a key in the configuration file.
         case etcd
-        /// A flag that etcd does not have. Its variable and its key are outside of etcd's names, because scripts and other programs
-        /// use names such as `ETCD_BACKUP_DIR` for their own settings.
+        /// A flag that etcd does not have. Its variable and its key are outside of etcd's names, because scripts and
+        /// other programs use names such as `ETCD_BACKUP_DIR` for their own settings.
         case martlet
         /// A flag that etcd 3.6 has removed. Like that version, Martlet ignores its variable and its key.
         case etcd35

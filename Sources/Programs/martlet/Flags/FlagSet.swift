@@ -101,8 +101,8 @@ struct FlagSet {
 
     /// Copies the values of flags with old names to the flags that replaced them.
     ///
-    /// Both names on the command line are an error. Variables and files can contain both, because etcd 3.5 and 3.7 each know only
-    /// one of them. The command line has priority then, and otherwise the new name.
+    /// Both names on the command line are an error. Variables and files can contain both, because etcd 3.5 and 3.7 each
+    /// know only one of them. The command line has priority then, and otherwise the new name.
     mutating func resolveAliases() throws(FlagError) {
         for (name, setting) in settings.sorted(by: { $0.key < $1.key }) {
             guard case .alias(let target) = flags[name]?.effect else { continue }

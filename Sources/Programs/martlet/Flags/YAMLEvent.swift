@@ -21,7 +21,8 @@ struct YAMLEvent {
     /// Maximum length of a tag in bytes. A directive could otherwise give each scalar a tag as long as the file.
     private static let maxTagByteCount = 1024
 
-    /// Returns the events of the first document of a text; none if it is empty. Like etcd, it ignores further documents.
+    /// Returns the events of the first document of a text; none if it is empty. Like etcd, it ignores further
+    /// documents.
     static func firstDocument(of text: String) throws(YAMLNode.SyntaxError) -> [YAMLEvent] {
         var text = text
         return try text.withUTF8 { bytes -> Result<[YAMLEvent], YAMLNode.SyntaxError> in

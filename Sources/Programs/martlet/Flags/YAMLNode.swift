@@ -1,8 +1,8 @@
 internal import Primitives
 internal import Server
 
-/// A value in a YAML document, with the types that etcd's parser assigns (YAML 1.1 in go-yaml v2). Aliases and merge keys are
-/// resolved.
+/// A value in a YAML document, with the types that etcd's parser assigns (YAML 1.1 in go-yaml v2). Aliases and merge
+/// keys are resolved.
 enum YAMLNode: Equatable {
     case null
     case bool(Bool)

@@ -101,7 +101,8 @@ struct GatewayFlags {
         return GatewayEndpoint(host: host, port: port)
     }
 
-    /// Returns the function that checks the certificates of endpoints. They can be valid for the domain of the SRV records.
+    /// Returns the function that checks the certificates of endpoints. They can be valid for the domain of the SRV
+    /// records.
     private static func verifier(_ flags: FlagSet) throws(ConfigurationError) -> (GatewayEndpoint) -> String? {
         var files = CertificateFiles()
         files.authorities = flags.text("trusted-ca-file")

@@ -13,8 +13,8 @@ struct AuditSettings: Equatable, Sendable {
     var path: String
     /// `--audit-log-max-size` and `--audit-log-max-backups`; nil for no rotation.
     var rotation: LogRotation?
-    /// `--audit-log-failure`: whether requests are rejected while the file cannot be written. Otherwise their records are
-    /// lost.
+    /// `--audit-log-failure`: whether requests are rejected while the file cannot be written. Otherwise their records
+    /// are lost.
     var rejectsRequests = false
 
     /// Reads the flags. Returns nil if there is no audit log.

@@ -118,7 +118,8 @@ package struct OpenSSLTokenKey: TokenKey {
     }
 }
 
-/// Conversion of ECDSA signatures: tokens contain the two numbers with a fixed length, OpenSSL uses their ASN.1 encoding.
+/// Conversion of ECDSA signatures: tokens contain the two numbers with a fixed length, OpenSSL uses their ASN.1
+/// encoding.
 private enum EllipticSignature {
     /// - Parameter byteCount: Length of each number.
     static func numbers(ofEncoded signature: Bytes, byteCount: Int) -> Bytes? {

@@ -110,7 +110,8 @@ public struct ServerConfiguration: Sendable {
         return settings
     }
 
-    /// Settings of the HTTP server for clients. Its requests may use half as much memory as those of gRPC, and its responses as much.
+    /// Settings of the HTTP server for clients. Its requests may use half as much memory as those of gRPC, and its
+    /// responses as much.
     var clientHTTP: HTTPServerSettings {
         var settings = HTTPServerSettings()
         let leastByteCount = max(HTTPServerSettings.probes.maxBufferedByteCount, 2 * gateway.maxBodyByteCount)
@@ -127,8 +128,8 @@ public struct ServerConfiguration: Sendable {
         return settings
     }
 
-    /// The source address of connections to peers; nil lets the routing table decide (etcd v3.6 `server/embed/config.go`,
-    /// `InferLocalAddr`).
+    /// The source address of connections to peers; nil lets the routing table decide (etcd v3.6
+    /// `server/embed/config.go`, `InferLocalAddr`).
     var peerSourceHost: String? {
         guard features.isEnabled(.setMemberLocalAddress) else { return nil }
         return advertisedPeerURLs?.compactMap { HTTPEndpoint(Bytes(text: $0.text))?.host }.first(

@@ -6,8 +6,8 @@ internal import Replica
 
 /// Several gRPC servers, each with its own thread and poller, which enter the core under one lock.
 ///
-/// Reading, decrypting, parsing and writing happen outside the lock. The loop's thread has no clients: it handles timers, other
-/// members and the results of jobs, and holds the lock unless it waits.
+/// Reading, decrypting, parsing and writing happen outside the lock. The loop's thread has no clients: it handles
+/// timers, other members and the results of jobs, and holds the lock unless it waits.
 ///
 /// `@unchecked Sendable`: the variables, `shared` and the member are used only under the lock.
 final class ParallelFrontEnds: FrontEnds, @unchecked Sendable {
@@ -69,7 +69,8 @@ final class ParallelFrontEnds: FrontEnds, @unchecked Sendable {
         replica.tick(now: shared.arrivalNanoseconds)
     }
 
-    /// Hands the commands to their front ends, under the lock so that they stay in order, and wakes each of the others once.
+    /// Hands the commands to their front ends, under the lock so that they stay in order, and wakes each of the others
+    /// once.
     private func leaveCore(from own: Int? = nil) {
         let sleeping = threads.indices.filter { threads[$0].add(shared.takeCommands(for: $0)) && $0 != own }
         totalTime += clock.threadNanoseconds() - entryTime

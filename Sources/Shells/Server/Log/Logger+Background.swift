@@ -10,7 +10,8 @@ extension Logger {
 
     /// Logs a warning on another thread, or drops it if too many wait.
     ///
-    /// A stranger can cause any number of such warnings. They would block a thread with connections if the log's reader stalls.
+    /// A stranger can cause any number of such warnings. They would block a thread with connections if the log's reader
+    /// stalls.
     func warnInBackground(_ message: Message, metadata: Metadata) {
         guard Self.waitingCount.add(1, ordering: .relaxed).newValue <= Self.maxWaitingCount else {
             Self.waitingCount.subtract(1, ordering: .relaxed)

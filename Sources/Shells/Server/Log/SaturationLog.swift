@@ -1,6 +1,7 @@
 internal import Logging
 
-/// Logs a hint if the loop has been busy for a minute, at most once an hour. Times are in nanoseconds on the monotonic clock.
+/// Logs a hint if the loop has been busy for a minute, at most once an hour. Times are in nanoseconds on the monotonic
+/// clock.
 struct SaturationLog {
     private static let periodNanoseconds: UInt64 = 60_000_000_000
     private static let pauseNanoseconds: UInt64 = 3_600_000_000_000

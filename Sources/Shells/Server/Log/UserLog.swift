@@ -3,8 +3,8 @@ internal import EtcdMessages
 internal import Logging
 internal import Primitives
 
-/// Logs changes to users and roles with etcd's messages and fields (etcd v3.6 `server/auth/store.go`). Unlike etcd's, the
-/// lines contain no tokens.
+/// Logs changes to users and roles with etcd's messages and fields (etcd v3.6 `server/auth/store.go`). Unlike etcd's,
+/// the lines contain no tokens.
 struct UserLog {
     let logger: Logger
 

@@ -30,6 +30,16 @@ package struct CanaryHunt: Sendable {
     /// read.
     private static let manyReaders =
         "clients=40,think-nanoseconds=400000000,ranges=200,puts=20,deletes=0,compares=0,compactions=0,leases=0"
+    /// Logs are replicated entry by entry, by leaders that soon crash.
+    private static let shortLeaderships =
+        "members=5,joiners=0,message-bytes=1,inflight-messages=1,election-ticks=3,faults.crash-of-leader=40,"
+        + "fault-interval-nanoseconds=300000000,operations-a-second=24,reads-percent=10,ordered=0,"
+        + "sync-nanoseconds=20000000,apply-nanoseconds=1000000,more-delay-nanoseconds=20000000,"
+        + "tick-nanoseconds=100000000"
+    /// Members often receive a snapshot, and crash soon afterwards.
+    private static let crashesAfterSnapshots =
+        "members=3,catch-up-entries=1,snapshot-entries=20,faults.crash=40,faults.crash-all=10,"
+        + "fault-interval-nanoseconds=1000000000,duration-nanoseconds=120000000000,byte-nanoseconds=0"
 
     package init(for canary: Canary) {
         self =
@@ -42,14 +52,7 @@ package struct CanaryHunt: Sendable {
             case .votesBeforeSync: Self(.raft, 20)
             case .campaignsBeforeSync: Self(.raft, 20)
             case .votesIgnoreLogs: Self(.raft, 100)
-            case .earlierTermsCommitted:
-                // Logs are replicated entry by entry, by leaders that soon crash.
-                Self(
-                    .raft, 200,
-                    "members=5,joiners=0,message-bytes=1,inflight-messages=1,election-ticks=3,faults.crash-of-leader=40,"
-                        + "fault-interval-nanoseconds=300000000,operations-a-second=24,reads-percent=10,ordered=0,"
-                        + "sync-nanoseconds=20000000,apply-nanoseconds=1000000,more-delay-nanoseconds=20000000,"
-                        + "tick-nanoseconds=100000000")
+            case .earlierTermsCommitted: Self(.raft, 200, Self.shortLeaderships)
             case .outgoingVotersIgnored: Self(.raft, 100)
             case .fullDisksIgnored: Self(.puts, .noSpace)
             case .truncationBeforeMeta: Self(.defragmentation, .powerLoss)
@@ -87,11 +90,7 @@ package struct CanaryHunt: Sendable {
             case .snapshotLacksApplied: Self(.member, 20)
             case .snapshotAheadOfStore: Self(.member, 60, Self.smallLogs)
             case .snapshotWithoutState: Self(.member, 30, Self.smallLogs)
-            case .snapshotNameNotSynced:
-                Self(
-                    .cluster, 5,
-                    "members=3,catch-up-entries=1,snapshot-entries=20,faults.crash=40,faults.crash-all=10,"
-                        + "fault-interval-nanoseconds=1000000000,duration-nanoseconds=120000000000,byte-nanoseconds=0")
+            case .snapshotNameNotSynced: Self(.cluster, 5, Self.crashesAfterSnapshots)
             case .receivedFilesUnchecked:
                 Self(.cluster, 10, "\(Self.manySnapshots),members=3,disks.damaged-snapshots=50,requests=2000")
             case .segmentsRemovedEarly: Self(.cluster, 10, Self.smallLogs)

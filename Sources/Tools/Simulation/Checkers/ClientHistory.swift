@@ -24,7 +24,8 @@ struct ClientHistory {
 
     private struct Read {
         var request: RangeRequest
-        /// The response to a read of a past revision if it was readable at the request. A long read survives a later compaction.
+        /// The response to a read of a past revision if it was readable at the request. A long read survives a later
+        /// compaction.
         var pastResponse: RangeResponse?
         /// Lowest revision that is not stale.
         var leastRevision: Int64

@@ -85,8 +85,8 @@ struct ClusterHistory {
         }
     }
 
-    /// Returns whether a member may propose this change itself. The Lock and Election services write their keys, and the
-    /// leader revokes expired leases, whose time `ClusterLeases` checks.
+    /// Returns whether a member may propose this change itself. The Lock and Election services write their keys, and
+    /// the leader revokes expired leases, whose time `ClusterLeases` checks.
     private static func isOwnChange(_ operation: RaftOperation, _ changes: [(key: Bytes, record: KeyValue?)]) -> Bool {
         if case .leaseRevoke = operation { return true }
         return changes.allSatisfy { $0.key.starts(with: LockModel.namePrefix) }

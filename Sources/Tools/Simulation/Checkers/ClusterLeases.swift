@@ -11,8 +11,8 @@ struct ClusterLeases {
     private var earliestEnds: [LeaseID: UInt64] = [:]
     /// Request IDs of the proposed revocations of clients that are not applied. They may end a lease at any time.
     private var clientRevocations: Set<UInt64> = []
-    /// For each lease, the number of clients' revocations without a proposal at once: the member rejected the request, or
-    /// waits for the client's token or for committed entries. Each explains one early revocation.
+    /// For each lease, the number of clients' revocations without a proposal at once: the member rejected the request,
+    /// or waits for the client's token or for committed entries. Each explains one early revocation.
     private var delayedRevocations: [LeaseID: Int] = [:]
     /// Time at which the latest revocation of each lease was applied.
     private var lastEnds: [LeaseID: UInt64] = [:]

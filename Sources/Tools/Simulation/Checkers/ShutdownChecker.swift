@@ -6,7 +6,8 @@ internal import Store
 /// Checks the requested shutdown of one process:
 ///
 /// 1. It ends within the request timeout and two periods of five seconds, whatever peers, clients and jobs do.
-/// 2. A leader that is connected to another voter serves its clients until it has lost the leadership, or for the request timeout.
+/// 2. A leader that is connected to another voter serves its clients until it has lost the leadership, or for the
+///    request timeout.
 /// 3. No stream stays open once new calls are rejected.
 /// 4. Unless the last commit times out, the backend contains all entries that were applied when the last call ended.
 struct ShutdownChecker {

@@ -3,9 +3,9 @@ internal import Primitives
 
 /// All versions of the users, roles and permissions, and the checks of responses that depend on them.
 ///
-/// The permissions of requests in the log are determined exactly (`UserModel.permits`), and every member must have the same
-/// state. A read is executed by one member at an unknown time during the call. Its result must match one of the versions
-/// that the member had in this time.
+/// The permissions of requests in the log are determined exactly (`UserModel.permits`), and every member must have the
+/// same state. A read is executed by one member at an unknown time during the call. Its result must match one of the
+/// versions that the member had in this time.
 struct UserHistory {
     /// The state of the log when a call started.
     struct Start {

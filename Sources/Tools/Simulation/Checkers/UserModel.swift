@@ -6,8 +6,8 @@ internal import SimulatedPlatform
 /// The users, roles and permissions after an entry of the log, and the requests that they permit (etcd v3.6
 /// `server/auth/store.go`).
 ///
-/// It implements the specification independently of `AuthStore`, for the requests that `UserClients` sends: a role has at
-/// most one permission for each key.
+/// It implements the specification independently of `AuthStore`, for the requests that `UserClients` sends: a role has
+/// at most one permission for each key.
 struct UserModel {
     private struct User {
         /// Hash of the password; nil if the user has none.

@@ -149,8 +149,8 @@ struct LockClients {
         }
     }
 
-    /// Returns whether clients must expect this error. These services return the errors of their requests to the core with
-    /// another code, as in etcd.
+    /// Returns whether clients must expect this error. These services return the errors of their requests to the core
+    /// with another code, as in etcd.
     private static func isExpected(_ error: EtcdError) -> Bool {
         ClusterHistory.isExpected(error)
             || [EtcdError.sessionExpired, .notLeaderOfElection, .noLeaderOfElection].contains(error)

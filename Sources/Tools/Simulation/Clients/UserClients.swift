@@ -51,8 +51,8 @@ struct UserClients {
 
     // MARK: Senders
 
-    /// Returns the identity of a client that sends other requests. Half of them have the certificate of an administrator,
-    /// the others share the tokens of the users.
+    /// Returns the identity of a client that sends other requests. Half of them have the certificate of an
+    /// administrator, the others share the tokens of the users.
     func sender(ofClient client: Int) -> CallSender {
         requestCount == 0 || client % 2 == 0 ? .administrator : sender(Self.names[client / 2 % Self.names.count])
     }

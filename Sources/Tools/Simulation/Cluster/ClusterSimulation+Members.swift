@@ -198,7 +198,8 @@ extension ClusterSimulation {
         }
     }
 
-    /// Checks a member that may be shutting down, and ends its process after its last job. Returns false if it has ended.
+    /// Checks a member that may be shutting down, and ends its process after its last job. Returns false if it has
+    /// ended.
     private func followShutdown(_ position: Int, _ member: SimulatedMember) throws(SimulationFailure) -> Bool {
         let host = hosts[position]
         try member.shutdown.check(member.node, name: host.name)

@@ -6,8 +6,8 @@ internal import Node
 internal import Primitives
 internal import SimulatedPlatform
 
-/// Damages a value in the backend file of a running member, after the member has verified its page. Later writes copy the
-/// page or the value. The copy must not receive a valid checksum, so the next start must fail.
+/// Damages a value in the backend file of a running member, after the member has verified its page. Later writes copy
+/// the page or the value. The copy must not receive a valid checksum, so the next start must fail.
 struct RunningDamage {
     /// The only member of its cluster.
     let member: SimulatedMember

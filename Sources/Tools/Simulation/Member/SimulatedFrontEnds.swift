@@ -2,8 +2,8 @@ internal import ClientAPI
 internal import Environment
 internal import Primitives
 
-/// Distributes the calls of a member over several front ends. The seed determines the order in which they enter the core and
-/// execute their commands.
+/// Distributes the calls of a member over several front ends. The seed determines the order in which they enter the
+/// core and execute their commands.
 final class SimulatedFrontEnds: CallHandler {
     let shared: SharedTransport
     private let transport: SimulatedTransport

@@ -22,18 +22,6 @@ internal import WriteAheadLog
 /// A real member has separate threads for the log, the backend file and long reads. Here each of them is a queue, and
 /// the simulation selects the one that executes the next step.
 final class SimulatedMember {
-    /// The queues of a member.
-    enum Actor: Int, CaseIterable {
-        case log, store, reader, installer, passwords
-    }
-
-    /// Messages, snapshots and requests for other members.
-    struct Outgoing {
-        var messages: [RaftMessage] = []
-        var snapshots: [(to: MemberID, message: RaftMessage, snapshot: StoreSnapshot, token: RequestToken)] = []
-        var requests: [PeerRequest] = []
-    }
-
     let disk: SimulatedDisk
     let clock: SimulatedClock
     private let settings: NodeSettings
@@ -55,13 +43,6 @@ final class SimulatedMember {
     private var passwordJobs: [PasswordJob] = []
     private let healthResponses = HTTPResponses()
     private let peerResponses = HTTPResponses()
-    /// A lease revocation that the member itself proposed.
-    struct Revocation {
-        var id: LeaseID
-        var index: UInt64
-        var term: UInt64
-    }
-
     /// Revocations that have not been taken yet.
     private var revocations: [Revocation] = []
     private var lateTransactions: [(index: UInt64, txn: TxnRequest)] = []
@@ -306,7 +287,8 @@ final class SimulatedMember {
     /// Returns the streams with a message that arrived since the last call.
     func takeReadyStreams() -> [CallNumber] { transport.takeReadyStreams() }
 
-    /// Starts a request for the member's health, as a monitoring system does. `takeHealthResponses` returns the response.
+    /// Starts a request for the member's health, as a monitoring system does. `takeHealthResponses` returns the
+    /// response.
     func requestHealth(_ number: CallNumber) {
         let responses = healthResponses
         let request = HTTPRequest(method: "GET", path: "/health")
@@ -395,7 +377,8 @@ final class SimulatedMember {
         try? disk.syncDirectory(directory)
     }
 
-    /// Records the lease revocations and transactions that the member proposed outside of a call. Only a leader does this.
+    /// Records the lease revocations and transactions that the member proposed outside of a call. Only a leader does
+    /// this.
     private func noteOwnProposals(after index: LogIndex) {
         guard node.raft.role == .leader else { return }
         guard index >= node.raft.log.compactedIndex, index < node.raft.log.lastIndex else { return }

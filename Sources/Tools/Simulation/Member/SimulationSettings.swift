@@ -10,8 +10,8 @@ package struct SimulationSettings: Equatable, Sendable {
     package var requestCount = 300
     /// Number of different keys.
     package var keyCount = 12
-    /// True if clients send no ranges whose end is not after their start. Whether a user may access such a range depends on
-    /// the shape of a tree in etcd (`IntervalTree`).
+    /// True if clients send no ranges whose end is not after their start. Whether a user may access such a range
+    /// depends on the shape of a tree in etcd (`IntervalTree`).
     var avoidsEmptyRanges = false
     package var greatestValueByteCount = 9000
     package var mix = WorkloadMix()
@@ -25,8 +25,8 @@ package struct SimulationSettings: Equatable, Sendable {
     package var commitChangeCount = 30
     package var commitIntervalNanoseconds: UInt64 = 100_000_000
     package var compactionBatchCount = 5
-    /// Number of keys from which on data counts as large; 0 for the server's thresholds, which a simulation does not reach. Large
-    /// data is read in jobs, is lent to responses, waits for their budget, and has an index file.
+    /// Number of keys from which on data counts as large; 0 for the server's thresholds, which a simulation does not
+    /// reach. Large data is read in jobs, is lent to responses, waits for their budget, and has an index file.
     package var largeKeyCount = 0
     package var segmentByteCount = 64_000
     /// Number of log segments that are kept although they are no longer needed.

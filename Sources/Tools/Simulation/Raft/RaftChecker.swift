@@ -293,8 +293,8 @@ struct RaftChecker {
 
     // MARK: Reads and messages
 
-    /// Checks that a read sees all entries committed before it was requested, and no uncommitted ones, and that a leader
-    /// completes each of its own reads only once.
+    /// Checks that a read sees all entries committed before it was requested, and no uncommitted ones, and that a
+    /// leader completes each of its own reads only once.
     private mutating func check(_ state: ReadState, of host: RaftHost) throws(SimulationFailure) {
         let id = ReadID(member: host.id, context: state.context)
         guard let read = reads[id] else {

@@ -12,7 +12,8 @@ package enum OverloadRun: SeededRun {
         var floodCount: Int
         var capacityByteCount: Int
         var quotaByteCount: Int
-        /// With a reserve, only used space counts, and small writes must always succeed. Otherwise the member raises alarms.
+        /// With a reserve, only used space counts, and small writes must always succeed. Otherwise the member raises
+        /// alarms.
         var reservePercent: Int
         var frontEndCount: Int
 
