@@ -12,7 +12,8 @@ KINDS ?= cluster,member,raft,overload
 
 .PHONY: run release deb test unit unit-build simulator simulation compatibility docs-test check fix fuzz sanitizers sim soak bench fresh oracles clean dependencies test-dependencies
 
-run: release ## start one member on 127.0.0.1:2379 with its data in ./default.etcd
+run: dependencies ## start one member on 127.0.0.1:2379 with its data in ./default.etcd
+	$(BUILD) martlet
 	$(RELEASE)
 
 release: dependencies
