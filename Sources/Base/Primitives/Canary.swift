@@ -143,8 +143,6 @@
 
     /// The cost of a request that has ended still counts, so its lane fills up.
     case admissionKeepsCharges
-    /// Waiting requests run in the order of their arrival, so a greedy client delays all others.
-    case queueIgnoresClients
     /// A queue that one client has filled also rejects the others.
     case fullQueueRejectsAll
     /// A member that manages its space does not compact its history.

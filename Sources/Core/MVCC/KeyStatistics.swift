@@ -52,7 +52,7 @@ package struct KeyStatistics: Sendable {
         var sum = KeyUsage()
         var usage = PrefixUsage()
         // Only leaves with recent writes, and the two at the bounds, are read.
-        index.root.cover(from: prefix, to: prefix.prefixEnd) { subtree in
+        index.root.cover(from: prefix.isEmpty ? nil : prefix, to: prefix.prefixEnd) { subtree in
             guard subtree.lastRevision <= recentRevision else { return false }
             sum.add(subtree)
             return true

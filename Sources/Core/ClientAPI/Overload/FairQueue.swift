@@ -65,8 +65,7 @@ struct FairQueue {
         client.byteCount += request.byteCount
         clients[request.client] = client
         assertAlways(requests.updateValue(request, forKey: request.call) == nil, "a call has one waiting request")
-        let finish = Canary.queueIgnoresClients.isChosen ? 0 : client.finish
-        turns.insert(Turn(finish: finish, number: addedCount, call: request.call))
+        turns.insert(Turn(finish: client.finish, number: addedCount, call: request.call))
         arrivals.append(request.call)
         addedCount += 1
         byteCount += request.byteCount

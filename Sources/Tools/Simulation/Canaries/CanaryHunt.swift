@@ -94,7 +94,7 @@ package struct CanaryHunt: Sendable {
             case .receivedFilesUnchecked:
                 Self(.cluster, 10, "\(Self.manySnapshots),members=3,disks.damaged-snapshots=50,requests=2000")
             case .segmentsRemovedEarly: Self(.cluster, 10, Self.smallLogs)
-            case .admissionKeepsCharges, .queueIgnoresClients, .fullQueueRejectsAll, .spaceNeverCompacted,
+            case .admissionKeepsCharges, .fullQueueRejectsAll, .spaceNeverCompacted,
                 .spaceNeverDisarmed:
                 Self(.overload, 10)
             case .usageKeepsReplacedRecords: Self(.cluster, 10)
