@@ -1,10 +1,7 @@
 import Apply
 import Auth
-import BoltStore
 import EtcdMessages
-import Leases
 import MVCC
-import Membership
 import Primitives
 import SimulatedPlatform
 import Store

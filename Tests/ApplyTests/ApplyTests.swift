@@ -1,8 +1,6 @@
 import Apply
 import EtcdMessages
-import Leases
 import MVCC
-import Membership
 import Primitives
 import Store
 import Testing

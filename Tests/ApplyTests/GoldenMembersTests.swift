@@ -2,12 +2,11 @@ import Apply
 import EtcdMessages
 import Foundation
 import MVCC
-import Membership
 import Primitives
+import RaftStorage
 import SimulatedPlatform
 import Store
 import Testing
-import WriteAheadLog
 
 /// The log of an etcd 3.5.1 cluster with several membership changes. etcd 3.5 writes member attributes and the cluster
 /// version as requests to the v2 API, encodes scalars with the value 0, and rejects some changes only when it applies

@@ -2,14 +2,12 @@ import Apply
 import Auth
 import EtcdMessages
 import Foundation
-import Leases
 import MVCC
-import Membership
 import Primitives
+import RaftStorage
 import SimulatedPlatform
 import Store
 import Testing
-import WriteAheadLog
 
 /// Reads the store of etcd 3.6.14, and applies its log.
 @Suite struct GoldenTests {

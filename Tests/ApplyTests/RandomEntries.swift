@@ -1,6 +1,6 @@
+import Apply
 import Environment
 import EtcdMessages
-import Membership
 import Primitives
 
 /// Generates random valid and invalid entries.

@@ -2,7 +2,6 @@ import Apply
 import Auth
 import EtcdMessages
 import Foundation
-import Leases
 import MVCC
 import Primitives
 import Testing

@@ -2,9 +2,9 @@ import EtcdMessages
 import GRPCCore
 import Node
 import Primitives
+import RaftStorage
 import SimulatedPlatform
 import Testing
-import WriteAheadLog
 
 /// Requests that a learner serves (etcd v3.6 `server/etcdserver/api/v3rpc/interceptor.go`).
 @Suite struct LearnerTests {

@@ -1,7 +1,6 @@
 import Apply
 import EtcdMessages
 import GRPCCore
-import Leases
 import Node
 import Primitives
 import Raft

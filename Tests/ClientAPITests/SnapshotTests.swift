@@ -1,10 +1,9 @@
-import BoltStore
-import Checksums
 import EtcdMessages
 import GRPCCore
 import Node
 import Primitives
 import SimulatedPlatform
+import Store
 import Testing
 
 @Suite struct SnapshotTests {

@@ -3,15 +3,14 @@ import Edge
 import Environment
 import EtcdMessages
 import GRPCCore
-import MonitoringAPI
 import Node
 import Primitives
+import RaftStorage
 import Replica
 import SimulatedPlatform
 import Store
 import Synchronization
 import Testing
-import WriteAheadLog
 
 @testable import ClientAPI
 

@@ -1,4 +1,3 @@
-import Certificates
 import HTTP2Filter
 import Primitives
 import RawSockets

@@ -1,5 +1,4 @@
 import COpenSSL
-import Certificates
 import Glibc
 import Primitives
 import Testing

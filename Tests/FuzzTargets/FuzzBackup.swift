@@ -1,4 +1,3 @@
-import Checksums
 import EtcdMessages
 import MVCC
 import Node

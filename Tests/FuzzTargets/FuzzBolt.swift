@@ -1,8 +1,7 @@
-internal import BoltStore
-internal import Checksums
 internal import Environment
 internal import Primitives
 internal import SimulatedPlatform
+internal import Store
 
 private let path = "/db"
 private let settings = BoltSettings(

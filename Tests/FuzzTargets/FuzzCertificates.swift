@@ -1,4 +1,4 @@
-internal import Certificates
+internal import Edge
 internal import Environment
 internal import Glibc
 internal import Platform

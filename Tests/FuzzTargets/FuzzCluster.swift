@@ -3,10 +3,9 @@ import EtcdMessages
 import HTTPMessages
 import MVCC
 import Node
-import PeerAPI
 import Primitives
+import RaftStorage
 import Replica
-import WriteAheadLog
 
 /// Members with a common clock, and a network without delay.
 final class FuzzCluster {

@@ -1,5 +1,4 @@
 import ClientAPI
-import JSONGateway
 import Primitives
 
 /// Sends generated and damaged JSON to any method of the gateway, as a body or as WebSocket messages.

@@ -4,11 +4,10 @@ import EtcdMessages
 import HTTP
 import HTTP2Filter
 import HTTPMessages
-import JSONGateway
-import MonitoringAPI
 import NIOCore
 import NIOEmbedded
 import Primitives
+import Replica
 import Server
 
 /// Low limits, which short inputs reach.

@@ -1,5 +1,3 @@
-import BoltStore
-import Checksums
 import EtcdMessages
 import MVCC
 import Primitives

@@ -1,14 +1,12 @@
 import ClientAPI
 import Environment
 import EtcdMessages
-import JSONGateway
-import MonitoringAPI
 import Node
 import Primitives
+import RaftStorage
 import Replica
 import SimulatedPlatform
 import Store
-import WriteAheadLog
 
 /// A replica on a simulated disk. Jobs run at once, and their results arrive in the next turn.
 final class FuzzMember: ReplicaEnvironment {

@@ -1,6 +1,6 @@
+internal import Apply
 internal import EtcdMessages
 internal import HTTPMessages
-internal import Membership
 internal import PeerProtocol
 internal import Primitives
 

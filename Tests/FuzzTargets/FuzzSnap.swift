@@ -1,9 +1,8 @@
-internal import Checksums
 internal import Environment
 internal import EtcdMessages
 internal import Primitives
+internal import RaftStorage
 internal import SimulatedPlatform
-internal import Snapshots
 
 /// Reads the input as a `.snap` file, and decodes the members that it contains.
 ///

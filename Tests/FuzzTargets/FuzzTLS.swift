@@ -1,4 +1,3 @@
-import Certificates
 import Edge
 import Glibc
 import Primitives

@@ -1,9 +1,8 @@
-internal import Checksums
 internal import Environment
 internal import EtcdMessages
 internal import Primitives
+internal import RaftStorage
 internal import SimulatedPlatform
-internal import WriteAheadLog
 
 private let directory = "/wal"
 private let segment = "\(directory)/0000000000000000-0000000000000000.wal"

@@ -1,6 +1,5 @@
 import ClientAPI
 import HTTPMessages
-import JSONGateway
 import Primitives
 import Server
 

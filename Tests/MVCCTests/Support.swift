@@ -1,4 +1,3 @@
-import BoltStore
 import Environment
 import EtcdMessages
 import Primitives

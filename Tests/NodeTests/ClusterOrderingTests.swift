@@ -1,16 +1,14 @@
 import Apply
 import Environment
 import EtcdMessages
-import Leases
 import MVCC
-import Membership
 import Node
 import Primitives
 import Raft
+import RaftStorage
 import SimulatedPlatform
 import Store
 import Testing
-import WriteAheadLog
 
 /// The ordering rules of docs/architecture.md that need several members.
 @Suite struct ClusterOrderingTests {

@@ -1,16 +1,14 @@
 import Apply
-import BoltStore
 import Environment
 import EtcdMessages
 import MVCC
-import Membership
 import Node
 import Primitives
 import Raft
+import RaftStorage
 import SimulatedPlatform
 import Store
 import Testing
-import WriteAheadLog
 
 /// Starts of a cluster: several new members, a member that joins, and `--force-new-cluster`. The expected IDs are
 /// computed by etcd's rules.

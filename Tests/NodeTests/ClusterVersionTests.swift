@@ -1,12 +1,11 @@
 import Apply
 import EtcdMessages
-import Membership
 import Node
 import Primitives
 import Raft
+import RaftStorage
 import SimulatedPlatform
 import Testing
-import WriteAheadLog
 
 /// The cluster version with members of different versions.
 @Suite struct ClusterVersionTests {

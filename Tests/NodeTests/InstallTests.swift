@@ -1,20 +1,16 @@
 import Apply
-import BoltStore
 import Environment
 import EtcdMessages
 import Foundation
-import Leases
 import MVCC
-import Membership
 import Node
 import Primitives
 import Raft
+import RaftStorage
 import SimulatedPlatform
-import Snapshots
 import Store
 import Testing
 import Watch
-import WriteAheadLog
 
 /// Replacing a member's store by a snapshot from the leader.
 @Suite struct InstallTests {

@@ -1,7 +1,6 @@
 import Apply
 import Auth
 import EtcdMessages
-import Leases
 import MVCC
 import Node
 import Primitives

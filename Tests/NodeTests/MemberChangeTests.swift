@@ -1,7 +1,6 @@
 import Apply
 import Environment
 import EtcdMessages
-import Membership
 import Node
 import Primitives
 import Raft

@@ -1,15 +1,14 @@
 import Apply
 import Environment
 import EtcdMessages
-import Leases
 import MVCC
 import Node
 import Primitives
 import Raft
+import RaftStorage
 import SimulatedPlatform
 import Store
 import Testing
-import WriteAheadLog
 
 /// The ordering rules of docs/architecture.md in a cluster with one member.
 @Suite struct OrderingRuleTests {

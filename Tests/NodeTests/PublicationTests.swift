@@ -1,5 +1,5 @@
+import Apply
 import EtcdMessages
-import Membership
 import Node
 import Primitives
 import SimulatedPlatform

@@ -1,14 +1,13 @@
 import Apply
 import EtcdMessages
 import MVCC
-import Membership
 import Node
 import Primitives
 import Raft
+import RaftStorage
 import SimulatedPlatform
 import Store
 import Testing
-import WriteAheadLog
 
 /// Starts on data directories that were restored from a snapshot of another cluster.
 @Suite struct RestoreTests {

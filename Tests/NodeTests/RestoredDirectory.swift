@@ -1,12 +1,10 @@
-import BoltStore
+import Apply
 import EtcdMessages
-import Membership
 import Node
 import Primitives
+import RaftStorage
 import SimulatedPlatform
-import Snapshots
 import Store
-import WriteAheadLog
 
 /// The data directory that `etcdutl snapshot restore` makes: the store of an old cluster with new members, and a new
 /// log. The `meta` bucket keeps the old cluster's `confState` (etcd v3.6 `etcdutl/snapshot/v3_snapshot.go`).

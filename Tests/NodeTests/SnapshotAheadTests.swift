@@ -1,11 +1,10 @@
 import Apply
 import EtcdMessages
 import MVCC
-import Membership
 import Node
 import Primitives
 import Raft
-import Snapshots
+import RaftStorage
 import Testing
 
 /// Snapshots whose file contains later entries than their message announces.

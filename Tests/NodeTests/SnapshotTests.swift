@@ -1,14 +1,13 @@
+import Apply
 import EtcdMessages
 import MVCC
-import Membership
 import Node
 import Primitives
 import Raft
+import RaftStorage
 import SimulatedPlatform
-import Snapshots
 import Store
 import Testing
-import WriteAheadLog
 
 /// Snapshot records: ordering rules 6 and 11.
 @Suite struct SnapshotTests {

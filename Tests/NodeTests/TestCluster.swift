@@ -1,13 +1,12 @@
 import Apply
 import Environment
 import EtcdMessages
-import Membership
 import Node
 import Primitives
 import Raft
+import RaftStorage
 import SimulatedPlatform
 import Testing
-import WriteAheadLog
 
 /// A cluster of members with simulated disks. Tests control its messages, writes and clock.
 final class TestCluster {

@@ -1,12 +1,11 @@
-import BoltStore
 import Environment
 import EtcdMessages
 import Node
 import Primitives
+import RaftStorage
 import SimulatedPlatform
 import Store
 import Testing
-import WriteAheadLog
 
 /// A member whose effects are executed when a test calls for it.
 final class TestMember {

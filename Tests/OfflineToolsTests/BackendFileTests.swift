@@ -1,4 +1,3 @@
-import Checksums
 import Environment
 import EtcdMessages
 import Primitives

@@ -1,6 +1,5 @@
-import Checksums
+import Apply
 import EtcdMessages
-import Membership
 import Primitives
 import SimulatedPlatform
 import Store

@@ -1,11 +1,11 @@
+import Apply
 import EtcdMessages
-import Membership
 import Node
 import Primitives
+import RaftStorage
 import SimulatedPlatform
 import Store
 import Testing
-import WriteAheadLog
 
 @testable import OfflineTools
 

@@ -2,14 +2,13 @@ import Apply
 import Environment
 import EtcdMessages
 import MVCC
-import Membership
 import Node
 import Primitives
 import Raft
+import RaftStorage
 import SimulatedPlatform
 import Store
 import Testing
-import WriteAheadLog
 
 @testable import OfflineTools
 

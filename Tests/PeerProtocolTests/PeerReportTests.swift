@@ -1,6 +1,6 @@
+import Apply
 import EtcdMessages
 import HTTPMessages
-import Membership
 import PeerProtocol
 import Primitives
 import Testing

@@ -4,9 +4,9 @@ import Glibc
 import Metrics
 import NIOCore
 import Node
-import PeerAPI
 import Primitives
 import RawSockets
+import Replica
 import Testing
 
 @testable import PeerTransport

@@ -2,10 +2,10 @@ import EtcdMessages
 import HTTPMessages
 import Metrics
 import Node
-import PeerAPI
 import PeerProtocol
 import Primitives
 import RawSockets
+import Replica
 import SimulatedPlatform
 import Testing
 

@@ -1,13 +1,13 @@
+import Apply
 import EtcdMessages
 import HTTP
 import HTTPMessages
-import Membership
 import Node
-import PeerAPI
 import PeerProtocol
 import Platform
 import Primitives
 import RawSockets
+import Replica
 import Testing
 
 @testable import PeerTransport

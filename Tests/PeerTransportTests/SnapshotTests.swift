@@ -1,11 +1,10 @@
-import Checksums
 import Environment
 import EtcdMessages
 import Node
-import PeerAPI
 import PeerProtocol
 import Primitives
 import RawSockets
+import Replica
 import SimulatedPlatform
 import Testing
 

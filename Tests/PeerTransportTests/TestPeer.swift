@@ -1,4 +1,3 @@
-import BoltStore
 import Edge
 import Environment
 import EtcdMessages
@@ -6,10 +5,10 @@ import Glibc
 import HTTPMessages
 import NIOCore
 import Node
-import PeerAPI
 import PeerProtocol
 import Platform
 import Primitives
+import Replica
 import SimulatedPlatform
 import Store
 import Synchronization

@@ -2,15 +2,13 @@ import ClientAPI
 import Environment
 import EtcdMessages
 import HTTPMessages
-import MonitoringAPI
 import Node
-import PeerAPI
 import Primitives
+import RaftStorage
 import Replica
 import SimulatedPlatform
 import Store
 import Testing
-import WriteAheadLog
 
 /// Routing between the services, the node and the environment.
 @Suite struct ReplicaTests {

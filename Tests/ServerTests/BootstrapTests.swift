@@ -1,4 +1,4 @@
-import Membership
+import Apply
 import Node
 import Platform
 import Primitives

@@ -1,5 +1,5 @@
+import Apply
 import Logging
-import Membership
 import Primitives
 import Testing
 

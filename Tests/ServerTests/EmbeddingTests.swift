@@ -1,5 +1,4 @@
 import Edge
-import EtcdClient
 import EtcdMessages
 import Foundation
 import GRPCCore

@@ -4,10 +4,10 @@ import Glibc
 import Logging
 import Primitives
 import Raft
+import RaftStorage
 import Replica
 import SimulatedPlatform
 import Testing
-import WriteAheadLog
 
 @testable import Node
 @testable import Server

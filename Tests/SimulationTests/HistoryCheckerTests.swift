@@ -1,5 +1,4 @@
 import EtcdMessages
-import Linearizability
 import Primitives
 import Simulation
 import Testing

@@ -1,4 +1,3 @@
-import BoltStore
 import Primitives
 import SimulatedPlatform
 import Testing

@@ -1,4 +1,3 @@
-import BoltStore
 import EtcdMessages
 import MVCC
 import Primitives

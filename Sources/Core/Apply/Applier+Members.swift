@@ -1,6 +1,5 @@
 package import EtcdMessages
 internal import MVCC
-internal import Membership
 internal import Primitives
 
 /// Applies configuration changes.

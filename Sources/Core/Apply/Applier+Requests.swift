@@ -1,8 +1,6 @@
 package import Auth
 package import EtcdMessages
-internal import Leases
 internal import MVCC
-internal import Membership
 package import Primitives
 internal import Store
 

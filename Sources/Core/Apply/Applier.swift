@@ -1,8 +1,6 @@
 package import Auth
 package import EtcdMessages
-package import Leases
 package import MVCC
-package import Membership
 internal import Primitives
 package import Store
 

@@ -1,5 +1,4 @@
 internal import EtcdMessages
-internal import Membership
 internal import Primitives
 
 /// The request in an entry's data.

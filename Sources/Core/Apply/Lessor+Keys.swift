@@ -1,5 +1,4 @@
 internal import Auth
-internal import Leases
 internal import MVCC
 package import Primitives
 

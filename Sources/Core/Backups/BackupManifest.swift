@@ -1,4 +1,3 @@
-internal import Checksums
 package import Primitives
 
 /// Describes a file of a backup. A file is complete once its manifest exists, as JSON with the same number.

@@ -2,7 +2,6 @@ internal import Apply
 internal import Auth
 internal import EtcdMessages
 internal import MVCC
-internal import Membership
 internal import Node
 internal import Primitives
 internal import Raft

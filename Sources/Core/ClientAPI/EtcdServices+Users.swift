@@ -1,6 +1,6 @@
+internal import Apply
 internal import Auth
 internal import EtcdMessages
-internal import Membership
 internal import Node
 internal import Primitives
 

@@ -1,5 +1,4 @@
 internal import Auth
-internal import Checksums
 internal import EtcdMessages
 internal import Node
 internal import Primitives

@@ -1,4 +1,3 @@
-internal import Checksums
 package import Primitives
 internal import Store
 

@@ -1,4 +1,3 @@
-internal import Checksums
 package import EtcdMessages
 internal import Primitives
 internal import Store

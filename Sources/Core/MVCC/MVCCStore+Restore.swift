@@ -1,4 +1,3 @@
-internal import Checksums
 internal import Environment
 internal import EtcdMessages
 internal import Primitives

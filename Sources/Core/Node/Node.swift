@@ -1,10 +1,7 @@
 package import Apply
 package import Auth
-internal import BoltStore
 package import EtcdMessages
-internal import Leases
 package import MVCC
-internal import Membership
 package import Primitives
 package import Raft
 package import Store

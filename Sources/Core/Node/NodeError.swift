@@ -1,11 +1,9 @@
 package import Apply
-package import BoltStore
 package import Environment
 package import MVCC
 package import Primitives
-package import Snapshots
+package import RaftStorage
 package import Store
-package import WriteAheadLog
 
 /// The reason why a member cannot start, or must stop.
 package enum NodeError: Error, CustomStringConvertible {

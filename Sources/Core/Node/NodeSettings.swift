@@ -1,8 +1,8 @@
 package import Auth
 package import MVCC
 package import Primitives
+package import RaftStorage
 package import Watch
-package import WriteAheadLog
 
 /// Settings of a member. Defaults are etcd's.
 package struct NodeSettings: Sendable {

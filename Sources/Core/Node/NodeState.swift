@@ -2,7 +2,6 @@ package import Apply
 internal import Auth
 internal import EtcdMessages
 package import MVCC
-internal import Membership
 package import Primitives
 package import Raft
 package import Store

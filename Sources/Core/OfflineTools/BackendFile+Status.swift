@@ -1,5 +1,3 @@
-internal import BoltStore
-internal import Checksums
 internal import Environment
 internal import MVCC
 package import Primitives

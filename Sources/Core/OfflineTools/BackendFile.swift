@@ -1,4 +1,3 @@
-internal import BoltStore
 package import Environment
 package import EtcdMessages
 internal import MVCC

@@ -1,13 +1,12 @@
 internal import Apply
 internal import Backups
-internal import Checksums
 package import Environment
 internal import EtcdMessages
 internal import MVCC
 internal import Node
 internal import Primitives
+internal import RaftStorage
 internal import Store
-internal import WriteAheadLog
 
 /// Creates the data directory of a member of a new cluster from continuous backups: copies a snapshot, and applies the
 /// later entries up to a time or revision. Each entry must change the same records as it did on the original member.

@@ -1,4 +1,3 @@
-internal import Checksums
 package import Environment
 package import Primitives
 

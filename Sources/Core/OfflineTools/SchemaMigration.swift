@@ -1,10 +1,10 @@
+internal import Apply
 package import Environment
 internal import EtcdMessages
-internal import Membership
 internal import Node
 package import Primitives
+internal import RaftStorage
 internal import Store
-internal import WriteAheadLog
 
 /// Changes the storage schema of a data directory, so that another etcd version can open it (etcd v3.6
 /// `etcdutl/etcdutl/migrate_command.go`, `server/storage/schema`).

@@ -1,12 +1,11 @@
+internal import Apply
 package import Environment
 internal import EtcdMessages
 internal import MVCC
-internal import Membership
 package import Node
 internal import Primitives
-internal import Snapshots
+internal import RaftStorage
 internal import Store
-internal import WriteAheadLog
 
 /// Creates the data directory of one member of a new cluster, with the keys of a saved snapshot (etcd v3.6
 /// `etcdutl/snapshot/v3_snapshot.go`, `Restore`).

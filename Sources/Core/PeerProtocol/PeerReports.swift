@@ -1,5 +1,5 @@
+package import Apply
 package import EtcdMessages
-package import Membership
 package import Primitives
 
 /// JSON bodies of peer requests and responses, in the format of Go's `encoding/json`.

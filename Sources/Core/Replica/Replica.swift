@@ -1,9 +1,7 @@
 package import ClientAPI
 internal import EtcdMessages
 package import HTTPMessages
-package import MonitoringAPI
 package import Node
-package import PeerAPI
 internal import Primitives
 
 /// An event for a member, other than the passage of time and the calls of clients.

@@ -1,4 +1,3 @@
-internal import BoltStore
 internal import Primitives
 
 /// Iterates over the changes to one bucket in several tables in key order. If several tables contain a key, only the

@@ -1,4 +1,3 @@
-internal import BoltStore
 package import Primitives
 
 /// Reads single records from an immutable view of the `key` bucket. Only one thread at a time may use it.

@@ -1,4 +1,3 @@
-internal import BoltStore
 internal import Primitives
 
 /// Replacement of a store by the store from a snapshot that the leader sent.

@@ -1,4 +1,3 @@
-package import BoltStore
 package import Environment
 package import Primitives
 

@@ -1,4 +1,3 @@
-package import BoltStore
 package import Environment
 
 /// An error while reading or writing the store.

@@ -1,5 +1,3 @@
-package import BoltStore
-
 /// Settings of the store.
 package struct StoreSettings: Sendable {
     package var bolt: BoltSettings

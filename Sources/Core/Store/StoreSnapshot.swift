@@ -1,4 +1,3 @@
-internal import BoltStore
 package import Primitives
 
 /// The store's file in the state of one commit. It can be read as a separate file while writes continue. Clients save

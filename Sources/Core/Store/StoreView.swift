@@ -1,4 +1,3 @@
-internal import BoltStore
 package import Primitives
 
 /// An immutable view of the store's contents: tables of changes, and the state of the file below them.

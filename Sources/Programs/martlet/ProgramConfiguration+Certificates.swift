@@ -1,5 +1,5 @@
-internal import Certificates
 internal import ClientAPI
+internal import Edge
 internal import Server
 
 extension ProgramConfiguration {

@@ -1,8 +1,8 @@
 internal import ArgumentParser
 internal import Glibc
+internal import OfflineTools
 internal import Platform
 internal import Primitives
-internal import Recovery
 
 /// `check`, which etcdutl does not have.
 struct CheckCommand: ParsableCommand {

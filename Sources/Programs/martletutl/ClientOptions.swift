@@ -1,8 +1,7 @@
 internal import ArgumentParser
-internal import Certificates
 internal import Edge
-internal import EtcdClient
 internal import EtcdMessages
+internal import GRPCCore
 internal import Platform
 internal import Primitives
 

@@ -1,7 +1,7 @@
+internal import Apply
 internal import ArgumentParser
 internal import Configuration
 internal import Environment
-internal import Membership
 internal import Node
 internal import OfflineTools
 internal import Platform

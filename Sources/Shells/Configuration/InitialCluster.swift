@@ -1,4 +1,4 @@
-internal import Membership
+internal import Apply
 package import Node
 internal import Primitives
 

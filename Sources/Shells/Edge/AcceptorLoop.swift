@@ -1,5 +1,4 @@
 internal import CPlatform
-internal import Certificates
 internal import Glibc
 internal import Primitives
 internal import X509

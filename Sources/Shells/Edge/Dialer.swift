@@ -1,4 +1,3 @@
-internal import Certificates
 internal import Glibc
 package import HTTPMessages
 internal import Platform

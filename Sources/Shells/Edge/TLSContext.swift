@@ -1,5 +1,4 @@
 internal import CPlatform
-package import Certificates
 internal import Glibc
 internal import Platform
 internal import Primitives

@@ -1,6 +1,5 @@
 internal import COpenSSL
 internal import CPlatform
-internal import Certificates
 internal import Platform
 internal import Primitives
 internal import X509

@@ -1,5 +1,4 @@
 internal import CGRPC
-package import Certificates
 package import Edge
 internal import Primitives
 

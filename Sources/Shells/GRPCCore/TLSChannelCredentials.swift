@@ -1,5 +1,5 @@
 internal import CGRPC
-internal import Certificates
+internal import Edge
 internal import Platform
 internal import Primitives
 internal import X509

@@ -1,4 +1,3 @@
-internal import Checksums
 internal import HTTPMessages
 internal import NIOCore
 internal import NIOHTTP1

@@ -1,7 +1,7 @@
+package import Apply
 internal import Edge
 internal import HTTP
 internal import HTTPMessages
-package import Membership
 internal import NIOCore
 internal import PeerProtocol
 package import Primitives

@@ -3,10 +3,10 @@ internal import EtcdMessages
 internal import HTTP
 internal import NIOCore
 internal import Node
-internal import PeerAPI
 internal import PeerProtocol
 internal import Platform
 internal import Primitives
+internal import Replica
 
 /// The state of the transport. Used only on its event loop.
 final class PeerHub {

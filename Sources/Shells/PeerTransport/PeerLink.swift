@@ -1,7 +1,7 @@
 internal import EtcdMessages
-internal import PeerAPI
 internal import PeerProtocol
 internal import Primitives
+internal import Replica
 
 /// The connection to one peer: two streams in each direction, a pipeline and a prober (etcd v3.6
 /// `server/etcdserver/api/rafthttp/peer.go`). Used only on the transport's event loop.

@@ -3,9 +3,9 @@ internal import EtcdMessages
 internal import HTTP
 internal import HTTPMessages
 internal import NIOCore
-internal import PeerAPI
 internal import PeerProtocol
 internal import Primitives
+internal import Replica
 
 /// The requests on the peer port.
 extension PeerHub {

@@ -3,9 +3,9 @@ internal import HTTP
 internal import HTTPMessages
 internal import NIOCore
 internal import Node
-internal import PeerAPI
 internal import PeerProtocol
 internal import Primitives
+internal import Replica
 
 /// Sends the core's requests to another member, at each of its URLs until one responds.
 enum PeerRequests {

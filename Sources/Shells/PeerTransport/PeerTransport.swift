@@ -4,10 +4,10 @@ internal import HTTP
 internal import HTTPMessages
 internal import NIOCore
 package import Node
-package import PeerAPI
 package import PeerProtocol
 internal import Platform
 package import Primitives
+package import Replica
 package import Store
 
 /// Communicates with the other members over etcd's peer protocol (docs/internals/peer-protocol.md).

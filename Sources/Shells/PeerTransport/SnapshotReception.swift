@@ -5,11 +5,11 @@ internal import HTTPMessages
 internal import Metrics
 internal import NIOCore
 internal import Node
-internal import PeerAPI
 internal import PeerProtocol
 internal import Platform
 internal import Primitives
-internal import Snapshots
+internal import RaftStorage
+internal import Replica
 
 /// A snapshot that is being received: its message, followed by the database file, which is written to disk as it
 /// arrives (etcd v3.6 `server/etcdserver/api/rafthttp/http.go`, `snapshotHandler`; `api/snap/db.go`).

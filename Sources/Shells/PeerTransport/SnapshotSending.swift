@@ -1,4 +1,3 @@
-internal import Checksums
 internal import EtcdMessages
 internal import HTTP
 internal import HTTPMessages
@@ -6,10 +5,10 @@ internal import Metrics
 internal import NIOCore
 internal import NIOHTTP1
 internal import Node
-internal import PeerAPI
 internal import PeerProtocol
 internal import Platform
 internal import Primitives
+internal import Replica
 internal import Store
 
 /// Sends a snapshot to a peer: its message, followed by the database file (etcd v3.6

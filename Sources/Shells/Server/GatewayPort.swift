@@ -1,6 +1,6 @@
+package import ClientAPI
 package import HTTP
 package import HTTPMessages
-package import JSONGateway
 internal import Primitives
 internal import Synchronization
 

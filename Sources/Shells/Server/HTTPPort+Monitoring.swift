@@ -1,6 +1,5 @@
 internal import HTTP
 internal import HTTPMessages
-internal import MonitoringAPI
 internal import Replica
 
 extension HTTPPort {

@@ -3,8 +3,8 @@ internal import Logging
 internal import Node
 internal import Platform
 internal import Primitives
+internal import RaftStorage
 internal import Replica
-internal import WriteAheadLog
 
 /// The thread that owns the write-ahead log: it writes and syncs batches, and saves snapshots.
 struct LogThread {

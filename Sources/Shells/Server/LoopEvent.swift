@@ -1,4 +1,4 @@
-internal import JSONGateway
+internal import ClientAPI
 internal import Replica
 
 /// An event that another thread reports to the loop.

@@ -1,6 +1,6 @@
 internal import Edge
 internal import HTTP
-internal import MonitoringAPI
+internal import Replica
 
 /// Serves probes and metrics on `--listen-metrics-urls`.
 ///

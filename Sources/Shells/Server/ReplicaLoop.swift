@@ -1,24 +1,19 @@
 internal import Apply
-internal import BoltStore
 internal import ClientAPI
 internal import Edge
 internal import Environment
 internal import EtcdMessages
 internal import GRPCCore
 internal import HTTP
-internal import JSONGateway
 internal import Logging
-internal import Membership
-internal import MonitoringAPI
 internal import Node
-internal import PeerAPI
 internal import PeerTransport
 internal import Platform
 internal import Primitives
 internal import Raft
+internal import RaftStorage
 internal import Replica
 internal import Store
-internal import WriteAheadLog
 
 /// The thread that owns a member. It delivers clients' calls and the events of other threads, and passes the member's
 /// jobs and messages to those threads.

@@ -1,4 +1,3 @@
-internal import Certificates
 internal import Edge
 internal import Logging
 internal import PeerTransport

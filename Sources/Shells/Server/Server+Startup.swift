@@ -1,6 +1,4 @@
-internal import BoltStore
 internal import ClientAPI
-internal import Console
 internal import Edge
 internal import Environment
 internal import GRPCCore
@@ -8,16 +6,15 @@ internal import HTTP
 internal import HTTPMessages
 internal import Logging
 internal import MVCC
-internal import MonitoringAPI
 internal import Node
 internal import OfflineTools
-internal import PeerAPI
 internal import PeerProtocol
 internal import PeerTransport
 internal import Platform
 internal import Primitives
 internal import Raft
 internal import Replica
+internal import Store
 internal import Synchronization
 
 /// Starts the parts of a member in order, and closes them in reverse order.

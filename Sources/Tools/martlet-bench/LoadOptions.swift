@@ -1,6 +1,4 @@
 internal import ArgumentParser
-internal import Benchmark
-internal import Certificates
 internal import Edge
 internal import Environment
 internal import EtcdMessages

@@ -1,5 +1,4 @@
 internal import ArgumentParser
-internal import Benchmark
 internal import Primitives
 internal import Synchronization
 

@@ -1,4 +1,3 @@
-internal import Benchmark
 internal import Environment
 internal import Glibc
 internal import Platform

@@ -1,5 +1,4 @@
 internal import ArgumentParser
-internal import Benchmark
 
 struct Put: ParsableCommand {
     static let configuration = CommandConfiguration(abstract: "Puts random keys.")

@@ -1,6 +1,5 @@
 internal import ArgumentParser
 internal import Foundation
-internal import Linearizability
 internal import Primitives
 internal import Simulation
 

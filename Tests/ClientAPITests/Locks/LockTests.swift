@@ -1,6 +1,5 @@
 import Apply
 import EtcdMessages
-import Leases
 import Node
 import Primitives
 import Testing

@@ -1,6 +1,5 @@
 internal import Apply
 package import EtcdMessages
-internal import Membership
 internal import Primitives
 internal import Raft
 internal import Store

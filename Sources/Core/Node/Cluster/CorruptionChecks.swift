@@ -1,7 +1,6 @@
 internal import Apply
 internal import EtcdMessages
 internal import MVCC
-internal import Membership
 internal import Primitives
 internal import Raft
 

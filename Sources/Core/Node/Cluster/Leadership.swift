@@ -1,6 +1,5 @@
 internal import Apply
 internal import EtcdMessages
-internal import Membership
 package import Primitives
 internal import Raft
 

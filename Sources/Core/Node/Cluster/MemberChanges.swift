@@ -2,7 +2,6 @@ internal import Apply
 package import Auth
 internal import DequeModule
 internal import EtcdMessages
-internal import Membership
 package import Primitives
 internal import Raft
 

@@ -1,6 +1,5 @@
 internal import Apply
 internal import EtcdMessages
-internal import Membership
 internal import Primitives
 
 /// Publishes the member's name and client URLs to the cluster at each start, before the member serves clients (etcd

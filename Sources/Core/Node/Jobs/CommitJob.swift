@@ -1,5 +1,5 @@
-internal import BoltStore
 internal import Primitives
+internal import Store
 
 /// A commit to the backend, for the store thread.
 package struct CommitJob: Sendable {

@@ -1,8 +1,8 @@
-package import BoltStore
 package import Environment
 package import EtcdMessages
 package import MVCC
 package import Primitives
+package import Store
 package import Watch
 
 /// The result of a job, for `Node.complete`. Large contents are stored indirectly.

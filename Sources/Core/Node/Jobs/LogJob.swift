@@ -2,7 +2,7 @@ package import Environment
 package import EtcdMessages
 package import Primitives
 package import Raft
-package import WriteAheadLog
+package import RaftStorage
 
 /// A write to the log, for the log thread.
 package enum LogJob: Sendable {

@@ -1,4 +1,3 @@
-internal import Checksums
 package import EtcdMessages
 package import MVCC
 package import Primitives

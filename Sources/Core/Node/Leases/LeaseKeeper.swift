@@ -1,7 +1,6 @@
-internal import Apply
+package import Apply
 package import Auth
 package import EtcdMessages
-package import Leases
 internal import MVCC
 package import Primitives
 internal import Raft

@@ -1,6 +1,6 @@
+package import Apply
 internal import DequeModule
 package import EtcdMessages
-package import Leases
 internal import MVCC
 package import Primitives
 

@@ -1,9 +1,7 @@
 internal import Apply
 internal import Auth
 internal import EtcdMessages
-internal import Leases
 internal import MVCC
-internal import Membership
 internal import Primitives
 internal import Raft
 

@@ -1,4 +1,4 @@
-package import Membership
+package import Apply
 package import Primitives
 
 /// The cluster of a member whose data directory is empty. If there is a log, it contains this information, and this

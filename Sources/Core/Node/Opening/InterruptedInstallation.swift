@@ -1,9 +1,8 @@
 internal import Environment
 internal import EtcdMessages
 internal import Primitives
-internal import Snapshots
+internal import RaftStorage
 internal import Store
-internal import WriteAheadLog
 
 /// Completes or discards the installation of a snapshot that was interrupted by the end of the process.
 ///

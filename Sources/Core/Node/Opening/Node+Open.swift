@@ -1,14 +1,11 @@
 internal import Apply
-internal import BoltStore
 package import Environment
 internal import EtcdMessages
 package import MVCC
-internal import Membership
 internal import Primitives
 internal import Raft
-internal import Snapshots
+package import RaftStorage
 internal import Store
-package import WriteAheadLog
 
 /// Opens a member, with an empty or an existing data directory (ordering rule 7).
 extension Node {

@@ -1,10 +1,8 @@
 internal import Apply
 internal import EtcdMessages
-internal import Membership
 internal import Primitives
-internal import Snapshots
+internal import RaftStorage
 internal import Store
-internal import WriteAheadLog
 
 /// Members as etcd 3.5 determines them. The same way works for a store whose members are those of another cluster.
 extension NodeOpening {

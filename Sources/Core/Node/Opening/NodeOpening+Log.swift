@@ -1,9 +1,9 @@
+internal import Apply
 internal import EtcdMessages
-internal import Membership
 internal import Primitives
 internal import Raft
+internal import RaftStorage
 internal import Store
-internal import WriteAheadLog
 
 /// An open log, with its contents for Raft.
 struct OpenLog {

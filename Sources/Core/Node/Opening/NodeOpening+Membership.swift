@@ -1,12 +1,9 @@
 internal import Apply
-internal import BoltStore
 internal import EtcdMessages
-internal import Membership
 internal import Primitives
 internal import Raft
-internal import Snapshots
+internal import RaftStorage
 internal import Store
-internal import WriteAheadLog
 
 /// Membership facts that are stored twice: in the log and in the store. The log is authoritative.
 ///

@@ -1,8 +1,8 @@
+internal import Apply
 internal import EtcdMessages
-internal import Membership
 internal import Primitives
+internal import RaftStorage
 internal import Store
-internal import WriteAheadLog
 
 /// `--force-new-cluster`: creates a single-member cluster from the data of any cluster (etcd v3.6
 /// `server/etcdserver/bootstrap.go`, `ConfigChangeEntries`).

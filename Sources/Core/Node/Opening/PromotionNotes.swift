@@ -1,5 +1,5 @@
+internal import Apply
 internal import EtcdMessages
-internal import Membership
 internal import Primitives
 
 /// Log lines about promoted learners that are still learners in the store, as etcd 3.5.1 to 3.5.19 leave them (etcd

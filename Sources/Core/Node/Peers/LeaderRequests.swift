@@ -1,7 +1,6 @@
 internal import Apply
 internal import DequeModule
 internal import HeapModule
-internal import Membership
 internal import Primitives
 internal import Raft
 

@@ -1,5 +1,5 @@
+package import Apply
 package import EtcdMessages
-package import Membership
 package import Primitives
 
 /// An HTTP request to another member, in addition to Raft's messages (etcd v3.6

@@ -2,7 +2,6 @@ internal import Apply
 package import Auth
 package import EtcdMessages
 internal import MVCC
-internal import Membership
 internal import Primitives
 internal import Raft
 internal import Store

@@ -2,7 +2,7 @@ internal import Apply
 internal import EtcdMessages
 package import Primitives
 internal import Raft
-internal import Snapshots
+internal import RaftStorage
 internal import Store
 
 /// Sends snapshots to members that need entries which Raft's log no longer contains: freeze, commit, pin, send

@@ -1,6 +1,5 @@
 internal import Primitives
-internal import Snapshots
-internal import WriteAheadLog
+internal import RaftStorage
 
 /// Writes an accepted snapshot from the leader to disk. The log thread executes these steps before and after the batch
 /// with the state that commits the snapshot.

@@ -3,7 +3,7 @@ package import EtcdMessages
 internal import MVCC
 internal import Primitives
 internal import Raft
-internal import Snapshots
+internal import RaftStorage
 internal import Store
 
 /// Installs a snapshot from the leader, whose log no longer contains the entries that this member needs (etcd v3.6

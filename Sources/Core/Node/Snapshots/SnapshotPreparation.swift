@@ -1,9 +1,8 @@
 internal import Apply
 package import Environment
 internal import EtcdMessages
-internal import Membership
 package import Primitives
-internal import Snapshots
+internal import RaftStorage
 internal import Store
 
 /// Verifies and opens a snapshot from the leader, on any thread but the loop's. Opening a file of 1 GiB takes a second,

@@ -1,10 +1,9 @@
+internal import Apply
 internal import Environment
 internal import EtcdMessages
-internal import Membership
 internal import Primitives
-package import Snapshots
+package import RaftStorage
 package import Store
-internal import WriteAheadLog
 
 /// The steps to record a snapshot in the log, for snapshots of this member and of the leader.
 ///

@@ -1,9 +1,8 @@
 internal import Environment
 internal import EtcdMessages
 package import Primitives
-internal import Snapshots
+internal import RaftStorage
 internal import Store
-internal import WriteAheadLog
 
 /// Writes a snapshot record to the log, and releases older segments.
 ///

@@ -1,5 +1,4 @@
 internal import Apply
-internal import BoltStore
 internal import EtcdMessages
 internal import Primitives
 internal import Raft

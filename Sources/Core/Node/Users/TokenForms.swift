@@ -1,5 +1,4 @@
 internal import Apply
-internal import Membership
 internal import Primitives
 
 /// Chooses the form of simple tokens that the other members accept (`SimpleTokens`).

@@ -3,7 +3,6 @@ package import Auth
 internal import DequeModule
 package import EtcdMessages
 internal import MVCC
-internal import Membership
 internal import Primitives
 
 /// Authentication, and the requests that contain passwords (etcd v3.6 `server/etcdserver/v3_server.go`).

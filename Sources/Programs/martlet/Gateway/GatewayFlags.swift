@@ -1,6 +1,4 @@
-internal import Certificates
 internal import Edge
-internal import Gateway
 internal import HTTPMessages
 internal import Platform
 internal import Primitives

@@ -1,5 +1,5 @@
+internal import Apply
 internal import Logging
-internal import Membership
 internal import Node
 internal import Primitives
 

@@ -1,4 +1,4 @@
-package import Certificates
+package import Edge
 
 /// The cluster that a member without data creates or joins.
 public struct BootstrapSettings: Equatable, Sendable {

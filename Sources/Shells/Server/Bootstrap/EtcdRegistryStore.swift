@@ -1,6 +1,4 @@
-internal import Certificates
 internal import Edge
-internal import EtcdClient
 internal import EtcdMessages
 internal import GRPCCore
 internal import Platform

@@ -1,4 +1,4 @@
-internal import Membership
+internal import Apply
 internal import PeerTransport
 internal import Primitives
 

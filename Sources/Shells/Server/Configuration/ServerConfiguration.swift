@@ -1,11 +1,9 @@
-package import Certificates
 package import ClientAPI
 package import Edge
 package import GRPCCore
 package import HTTP
 internal import HTTP2Filter
 internal import HTTPMessages
-internal import JSONGateway
 public import Logging
 package import Node
 internal import Platform

@@ -1,8 +1,8 @@
 internal import ClientAPI
 internal import GRPCCore
 internal import Metrics
-internal import MonitoringAPI
 internal import Primitives
+internal import Replica
 
 /// The labels of a gRPC method.
 struct GRPCMethodLabels {

@@ -1,7 +1,6 @@
 internal import Apply
 internal import Auth
 internal import EtcdMessages
-internal import Membership
 internal import Metrics
 internal import Node
 internal import Primitives

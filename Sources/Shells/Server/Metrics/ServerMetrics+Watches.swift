@@ -1,4 +1,4 @@
-internal import Leases
+internal import Apply
 internal import Metrics
 internal import Node
 internal import Watch

@@ -1,5 +1,4 @@
 internal import EtcdMessages
-internal import Linearizability
 internal import Node
 internal import Primitives
 

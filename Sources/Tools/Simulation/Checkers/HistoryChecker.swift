@@ -1,5 +1,4 @@
 internal import EtcdMessages
-package import Linearizability
 internal import Primitives
 
 /// Checks a recorded history of real processes or of a simulated cluster: its operations and its watches.

@@ -1,5 +1,4 @@
 internal import EtcdMessages
-internal import Linearizability
 internal import Primitives
 
 /// A reference model of the store, kept as simple as possible: a list of versions for each key. It implements the

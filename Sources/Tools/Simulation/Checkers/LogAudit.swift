@@ -1,7 +1,7 @@
 internal import EtcdMessages
 internal import Primitives
+internal import RaftStorage
 internal import SimulatedPlatform
-internal import WriteAheadLog
 
 /// A reader of WAL segments that is independent of the tested code (format: etcd v3.6 `server/storage/wal`). The log
 /// must have just been opened, so that it contains no torn record.

@@ -1,9 +1,6 @@
 internal import Apply
 internal import EtcdMessages
-internal import Leases
-internal import Linearizability
 internal import MVCC
-internal import Membership
 internal import Node
 internal import Primitives
 internal import Raft

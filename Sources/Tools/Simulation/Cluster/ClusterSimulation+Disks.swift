@@ -2,14 +2,12 @@ internal import Apply
 internal import ClientAPI
 internal import Environment
 internal import EtcdMessages
-internal import Membership
 internal import Node
 internal import Primitives
 internal import Raft
+internal import RaftStorage
 internal import SimulatedPlatform
-internal import Snapshots
 internal import Store
-internal import WriteAheadLog
 
 /// Disk faults, and the replacement of members whose disk is corrupted.
 ///

@@ -1,6 +1,5 @@
 internal import Environment
 internal import Node
-internal import PeerAPI
 internal import Primitives
 internal import Replica
 internal import SimulatedPlatform

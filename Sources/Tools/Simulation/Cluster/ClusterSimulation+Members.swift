@@ -2,9 +2,7 @@ internal import Apply
 internal import ClientAPI
 internal import Environment
 internal import EtcdMessages
-internal import Leases
 internal import MVCC
-internal import Membership
 internal import Node
 internal import Primitives
 internal import Raft

@@ -2,13 +2,11 @@ internal import Apply
 internal import Environment
 internal import EtcdMessages
 internal import HTTPMessages
-internal import Membership
 internal import Node
-internal import PeerAPI
 internal import Primitives
+internal import RaftStorage
 internal import Replica
 internal import SimulatedPlatform
-internal import Snapshots
 internal import Store
 
 /// Traffic between members: Raft messages, snapshots and peer requests, and notifications of lost packets.

@@ -1,6 +1,5 @@
 internal import Environment
 internal import EtcdMessages
-package import Linearizability
 internal import Node
 internal import Primitives
 internal import Raft

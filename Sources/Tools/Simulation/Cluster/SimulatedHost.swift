@@ -1,7 +1,6 @@
 internal import Apply
 internal import Environment
 internal import EtcdMessages
-internal import Membership
 internal import Node
 internal import Primitives
 internal import Raft

@@ -3,8 +3,8 @@ internal import Environment
 internal import EtcdMessages
 internal import Node
 internal import Primitives
+internal import RaftStorage
 internal import SimulatedPlatform
-internal import WriteAheadLog
 
 /// A member whose log syncs once per round, while a greedy client fills its capacity and its quota. No operator helps.
 ///

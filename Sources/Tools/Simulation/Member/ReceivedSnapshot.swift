@@ -1,9 +1,8 @@
-internal import Checksums
 internal import Environment
 internal import EtcdMessages
 internal import Primitives
+internal import RaftStorage
 internal import SimulatedPlatform
-internal import Snapshots
 
 /// A snapshot file received over the network. It is saved as the transport saves it: in chunks, durably, and only if it
 /// is identical to the file that was sent.

@@ -1,7 +1,5 @@
 internal import Apply
-internal import Checksums
 internal import EtcdMessages
-internal import Leases
 internal import MVCC
 internal import Node
 internal import Primitives

@@ -1,20 +1,16 @@
 internal import Apply
-internal import BoltStore
 internal import ClientAPI
 internal import Environment
 internal import EtcdMessages
 internal import HTTPMessages
-internal import Membership
-internal import MonitoringAPI
 internal import Node
-internal import PeerAPI
 internal import PeerProtocol
 internal import Primitives
 internal import Raft
+internal import RaftStorage
 internal import Replica
 internal import SimulatedPlatform
 internal import Store
-internal import WriteAheadLog
 
 /// A member on a simulated machine. It runs the same `Replica` as the server, in an environment whose work the
 /// simulation executes step by step.

@@ -2,7 +2,6 @@ internal import Apply
 internal import ClientAPI
 internal import Environment
 internal import EtcdMessages
-internal import Leases
 internal import Node
 internal import Primitives
 package import SimulatedPlatform

@@ -1,8 +1,8 @@
 internal import Environment
 internal import MVCC
 internal import Node
+internal import RaftStorage
 package import Watch
-internal import WriteAheadLog
 
 /// The parameters of one simulation. Each seed draws its own, so that many configurations are tested (swarm testing).
 package struct SimulationSettings: Equatable, Sendable {

@@ -2,14 +2,12 @@ internal import Apply
 internal import ClientAPI
 internal import Environment
 internal import EtcdMessages
-internal import Membership
 internal import Node
-internal import PeerAPI
 internal import Primitives
 internal import Raft
+internal import RaftStorage
 internal import Replica
 internal import SimulatedPlatform
-internal import Snapshots
 internal import Store
 
 /// Two members. The second one was down for so long that the first has compacted the entries it needs. It receives a

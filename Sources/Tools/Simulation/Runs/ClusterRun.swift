@@ -1,5 +1,4 @@
 internal import Environment
-internal import Linearizability
 internal import SimulatedPlatform
 
 /// The simulation of a complete cluster, for `martlet-sim`.

@@ -1,0 +1,61 @@
+internal import Apply
+internal import EtcdMessages
+internal import MVCC
+package import Primitives
+internal import RaftStorage
+internal import Store
+
+/// The result of a check, for operators and scripts.
+package struct CheckReport: Equatable, Sendable {
+    package let findings: [Finding]
+    /// The most important facts about the readable data.
+    package let summary: [JSONMember]
+
+    package var errorCount: Int { findings.count { $0.severity == .error } }
+    private var warningCount: Int { findings.count - errorCount }
+
+    package var json: JSONValue {
+        .object(
+            summary + [
+                JSONMember("errors", .number(errorCount)), JSONMember("warnings", .number(warningCount)),
+                JSONMember("findings", .array(findings.map(\.json))),
+            ])
+    }
+
+    package var text: String {
+        var lines = summary.map { "\($0.key.text): \($0.value.stringValue?.text ?? $0.value.encoded().text)" }
+        for finding in findings {
+            let position = finding.position.isEmpty ? "" : ", \(finding.position)"
+            lines.append("\(finding.severity.rawValue.uppercased()) \(finding.file)\(position): \(finding.problem)")
+            lines.append("    recoverable: \(finding.recovery)")
+        }
+        lines.append("\(errorCount) errors, \(warningCount) warnings")
+        return lines.map { $0 + "\n" }.joined()
+    }
+}
+
+extension DirectoryCheck {
+    package var report: CheckReport { CheckReport(findings: findings, summary: summary) }
+
+    private var summary: [JSONMember] {
+        var facts = [JSONMember("directory", .string(text: files.dataDirectory))]
+        if let metadata = log?.contents?.metadata {
+            facts.append(JSONMember("member", .string(text: "\(MemberID(metadata.nodeID))")))
+            facts.append(JSONMember("cluster", .string(text: "\(ClusterID(metadata.clusterID))")))
+        }
+        if let database, let store = database.store {
+            facts.append(JSONMember("revision", .number(database.keys.lastRevision)))
+            facts.append(JSONMember("keys", .number(database.keys.keyCount)))
+            facts.append(JSONMember("appliedIndex", .number(store.appliedIndex.rawValue)))
+        }
+        if let leases = database?.leases { facts.append(JSONMember("leases", .number(leases.leaseCount))) }
+        if let cluster = database?.cluster {
+            facts.append(JSONMember("members", .number(cluster.members.count)))
+            if let version = cluster.version { facts.append(JSONMember("version", .string(text: "\(version)"))) }
+        }
+        if let contents = log?.contents {
+            facts.append(JSONMember("lastIndex", .number(contents.lastIndex.rawValue)))
+        }
+        return facts
+    }
+}

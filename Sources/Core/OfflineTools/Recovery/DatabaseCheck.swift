@@ -1,0 +1,172 @@
+internal import Apply
+internal import Auth
+internal import MVCC
+internal import Primitives
+internal import Store
+
+/// Verifies the backend file: its pages, the history of the keys, and the records of the other buckets.
+struct DatabaseCheck {
+    let bolt: BoltInspection
+    /// Path of the file for findings.
+    let file: String
+    private(set) var findings: [Finding] = []
+    private(set) var keys: KeyHistoryCheck
+    /// The contents; nil if the indexes in the `meta` bucket cannot be read.
+    private(set) var store: Store?
+    /// The members; nil if they cannot be read.
+    private(set) var cluster: Cluster?
+    private(set) var leases: Lessor?
+
+    init(_ bolt: BoltInspection, file: String) {
+        self.bolt = bolt
+        self.file = file
+        keys = KeyHistoryCheck(compactedRevision: Self.compactedRevision(bolt))
+        checkHead()
+        let problems = surveyKeys()
+        for problem in problems { findings.append(Finding(problem, file: file)) }
+        readRecords()
+        while keys.finishPass(leaseExists: { [leases] in leases?.exists(LeaseID($0)) ?? true }) { _ = surveyKeys() }
+        reportKeys()
+    }
+
+    /// Whether the file has an error, so that some of its data may be lost.
+    var hasErrors: Bool { findings.contains { $0.severity == .error } }
+
+    private mutating func surveyKeys() -> [BoltProblem] {
+        let name = Bucket.key.name
+        var keys = keys
+        defer { self.keys = keys }
+        return bolt.survey { bucket, key, value in
+            if bucket == name { keys.add(key: key, value: value) }
+        }
+    }
+
+    /// Returns the revision of the last scheduled compaction; `Int64.max` if it cannot be read.
+    private static func compactedRevision(_ bolt: BoltInspection) -> Int64 {
+        let view = bolt.file.pin()
+        defer { bolt.file.release(view) }
+        var newest: Int64 = 0
+        for key in [MetaKey.scheduledCompactRevision, MetaKey.finishedCompactRevision] {
+            do throws(BoltError) {
+                guard let value = try view.get(bucket: Bucket.meta.name, key: key) else { continue }
+                guard let revision = Revision.parse(bucketKey: value)?.revision.main else { return .max }
+                newest = max(newest, revision)
+            } catch {
+                return .max
+            }
+        }
+        return newest
+    }
+
+    private mutating func checkHead() {
+        for page in bolt.invalidMetaPages {
+            findings.append(
+                Finding(
+                    .warning, file, at: "page \(page)", "the meta page is invalid",
+                    recovery: "the other meta page is used; the log contains the entries of the last transaction"))
+        }
+        for problem in bolt.headProblems { findings.append(Finding(problem, file: file)) }
+        if bolt.checksums == .unusable {
+            findings.append(
+                Finding(
+                    .warning, "\(file).checksums",
+                    "the page checksums are damaged or belong to another state of the database",
+                    recovery: "the next start computes them again; this check could not verify the values in the pages")
+            )
+        }
+    }
+
+    // MARK: Records
+
+    /// Reads the buckets as the server does when it starts.
+    private mutating func readRecords() {
+        do throws(StoreError) {
+            let store = try Store(file: bolt.file)
+            self.store = store
+            cluster = read("members", from: store) { (store) throws(StoreError) in try Cluster(store: store) }
+            leases = read("leases", from: store) { (store) throws(StoreError) in try Lessor(store: store) }
+            _ = read("users and roles", from: store) { (store) throws(StoreError) in try AuthStore(store: store) }
+            _ = read("alarms", from: store) { (store) throws(StoreError) in try AlarmStore(store: store) }
+        } catch {
+            findings.append(
+                Finding(
+                    .error, file, at: "bucket meta", error.problem,
+                    recovery: "the other buckets; the log position of the database is lost"))
+        }
+    }
+
+    private mutating func read<Records>(
+        _ name: String, from store: Store, _ read: (Store) throws(StoreError) -> Records
+    ) -> Records? {
+        do throws(StoreError) {
+            return try read(store)
+        } catch {
+            findings.append(
+                Finding(
+                    .error, file, "the \(name) cannot be read: \(error.problem)",
+                    recovery: "the records of the other buckets"))
+            return nil
+        }
+    }
+
+    private mutating func reportKeys() {
+        for problem in keys.problems {
+            findings.append(
+                Finding(
+                    .error, file, at: problem.revision.map { "bucket key, revision \($0)" } ?? "bucket key",
+                    problem.text,
+                    recovery: "the other records"))
+        }
+        if keys.unleasedKeyCount > 0 {
+            findings.append(
+                Finding(
+                    .warning, file, at: "bucket key",
+                    "\(keys.unleasedKeyCount) keys belong to leases that do not exist",
+                    recovery: "the keys are complete, but never expire"))
+        }
+    }
+}
+
+extension Finding {
+    /// Describes a damaged page, and the records that it affects.
+    fileprivate init(_ problem: BoltProblem, file: String) {
+        var position = problem.page.map { "page \($0)" } ?? ""
+        if let bucket = problem.bucket { position += " (bucket \(bucket.text))" }
+        let records = problem.records
+        let recovery =
+            if problem.page == nil {
+                "the pages that are still there"
+            } else if problem.isReadable {
+                "\(records) can be read, but some of their bytes may be wrong"
+            } else {
+                "all records except \(records)"
+            }
+        // The text starts with the page if the error came from the server's own verification.
+        let prefix = problem.page.map { "page \($0): " } ?? ""
+        let text = problem.text.hasPrefix(prefix) ? String(problem.text.dropFirst(prefix.count)) : problem.text
+        self.init(.error, file, at: position, text, recovery: recovery)
+    }
+}
+
+extension BoltProblem {
+    /// Describes the records that the page may contain.
+    fileprivate var records: String {
+        guard let bucket else { return "the buckets on this page" }
+        guard bucket == Bucket.key.name else { return "records of bucket \(bucket.text)" }
+        let first = firstKey.flatMap { Revision.parse(bucketKey: $0)?.revision }
+        let end = endKey.flatMap { Revision.parse(bucketKey: $0)?.revision }
+        return switch (first, end) {
+        case (nil, nil): "the keys"
+        case (let first?, nil): "the changes from revision \(first) on"
+        case (nil, let end?): "the changes before revision \(end)"
+        case (let first?, let end?): "the changes from revision \(first) to \(end)"
+        }
+    }
+}
+
+extension StoreError {
+    /// The description without the prefix that says that the store is corrupt.
+    fileprivate var problem: String {
+        if case .corrupt(let problem) = self { problem } else { description }
+    }
+}

@@ -1,0 +1,195 @@
+internal import Apply
+package import Environment
+internal import EtcdMessages
+internal import Primitives
+internal import RaftStorage
+internal import Store
+
+/// Verifies the data directory of a stopped member without changing it: each file by itself, then the files against
+/// each other. The database stays locked until `close`, so that the member cannot start in the meantime.
+package final class DirectoryCheck {
+    let disk: any Disk
+    let files: MemberFiles
+    private(set) var findings: [Finding] = []
+    /// nil if there is no database, or if it has no valid meta page.
+    private(set) var database: DatabaseCheck?
+    /// nil if there is no log.
+    private(set) var log: LogCheck?
+    private(set) var snapshots: SnapshotCheck?
+
+    /// Performs all checks.
+    ///
+    /// - Throws: If the directory is in use, cannot be accessed or is not a data directory.
+    package init(disk: any Disk, files: MemberFiles) throws(RecoveryError) {
+        self.disk = disk
+        self.files = files
+        let hasDatabase: Bool
+        let hasLog: Bool
+        do throws(DiskError) {
+            hasDatabase = try disk.exists(files.databasePath)
+            hasLog = try disk.exists(files.logDirectory)
+        } catch {
+            throw .disk(error)
+        }
+        guard hasDatabase || hasLog else { throw .notDataDirectory(files.dataDirectory) }
+        do throws(RecoveryError) {
+            if hasDatabase { try openDatabase(at: files.databasePath) }
+            try useReceivedDatabase()
+            if hasLog { checkLog() }
+        } catch {
+            close()
+            throw error
+        }
+        findings += database?.findings ?? []
+        checkPositions()
+        checkMembers()
+    }
+
+    package func close() {
+        database?.bolt.close()
+        database = nil
+    }
+
+    /// Index of the last entry in the database; nil if it is unknown.
+    var appliedIndex: LogIndex? { database?.store?.appliedIndex }
+
+    /// False if a file has an error.
+    var isSound: Bool { findings.allSatisfy { $0.severity == .warning } }
+
+    func add(_ finding: Finding) { findings.append(finding) }
+
+    // MARK: Files
+
+    private func openDatabase(at path: String) throws(RecoveryError) {
+        let shown = files.shown(path)
+        do throws(BoltError) {
+            database = DatabaseCheck(try BoltInspection(disk: disk, path: path), file: shown)
+        } catch {
+            switch error {
+            case .locked: throw .inUse(files.dataDirectory)
+            case .disk(let error) where error.kind != .inputOutput: throw .disk(error)
+            default: add(Finding(.error, shown, "\(error)", recovery: "the entries in the log"))
+            }
+        }
+    }
+
+    /// If the installation of a snapshot from the leader was interrupted, the next start replaces the database with the
+    /// received file (`InterruptedInstallation`). That file is then verified instead.
+    private func useReceivedDatabase() throws(RecoveryError) {
+        let directory = SnapshotDirectory(disk: disk, path: files.snapDirectory)
+        guard let received = try? directory.databases(), !received.isEmpty else { return }
+        let records = try? WALReader.readableSnapshots(disk: disk, directory: files.logDirectory).snapshots
+        let newest = LogIndex(records?.last?.index ?? 0)
+        for index in received {
+            let path = "\(files.snapDirectory)/\(SnapshotName.database(index: index))"
+            let isNeeded = index == newest && index > appliedIndex ?? .zero
+            add(
+                Finding(
+                    .warning, files.shown(path),
+                    "the file was received from the leader and has not replaced the database",
+                    recovery: isNeeded ? "the next start uses it" : "the next start removes it"))
+            guard isNeeded else { continue }
+            database?.bolt.close()
+            database = nil
+            try openDatabase(at: path)
+        }
+    }
+
+    private func checkLog() {
+        let log = LogCheck(
+            disk: disk, path: files.logDirectory, directory: files.shown(files.logDirectory), appliedIndex: appliedIndex
+        )
+        let snapshots = SnapshotCheck(
+            SnapshotDirectory(disk: disk, path: files.snapDirectory), directory: files.shown(files.snapDirectory),
+            log: log)
+        findings += log.findings + snapshots.findings
+        self.log = log
+        self.snapshots = snapshots
+    }
+
+    // MARK: Consistency
+
+    /// Compares the positions of the log and the database (ordering rule 7 in docs/architecture.md).
+    private func checkPositions() {
+        let directory = files.shown(files.logDirectory)
+        guard let log else {
+            add(Finding(.error, directory, "there is no log", recovery: "the database"))
+            return
+        }
+        guard let store = database?.store else {
+            if database == nil {
+                let recovery =
+                    LogCheck.containsAllData(disk: disk, path: files.logDirectory)
+                    ? "all data: the log contains all entries" : "nothing"
+                add(Finding(.error, files.shown(files.databasePath), "there is no usable database", recovery: recovery))
+            }
+            return
+        }
+        guard log.isComplete, let contents = log.contents else { return }
+        let (start, last, applied) = (log.start.index, contents.lastIndex, store.appliedIndex)
+        if start > applied.rawValue {
+            add(
+                Finding(
+                    .error, files.shown(files.databasePath),
+                    "the database contains the entries up to \(applied), but the log starts after its snapshot at \(start)",
+                    recovery: "the state of the database"))
+        }
+        if applied > last || contents.hardState.commit > last.rawValue {
+            add(
+                Finding(
+                    .error, directory,
+                    "the log ends at entry \(last), but \(applied) entries are applied and \(contents.hardState.commit) "
+                        + "are committed", recovery: "the state of the database"))
+        }
+        if store.appliedTerm == .zero, applied > .zero {
+            add(
+                Finding(
+                    .warning, files.shown(files.databasePath), "the database was written by etcd 3.4 or earlier",
+                    recovery: "all data; start it with etcd 3.5 before Martlet"))
+        }
+        if applied == .zero, contents.beginsWithRestoredSnapshot {
+            add(
+                Finding(
+                    .error, files.shown(files.databasePath),
+                    "the database is empty, but a snapshot was restored into it",
+                    recovery: "nothing: restore the snapshot again"))
+        }
+    }
+
+    /// Compares the members in the database with those in the log.
+    private func checkMembers() {
+        guard let cluster = database?.cluster, let applied = appliedIndex, applied > .zero, let log,
+            let contents = log.contents
+        else { return }
+        let file = files.shown(files.databasePath)
+        let own = MemberID(contents.metadata.nodeID)
+        if cluster.isRemoved(own) {
+            add(Finding(.warning, file, "member \(own) was removed from the cluster", recovery: "all data"))
+        } else if cluster.member(own) == nil {
+            add(
+                Finding(.warning, file, "member \(own) of the log is not a member of the cluster", recovery: "all data")
+            )
+        }
+        guard let state = configuration(of: cluster, log, applied), !state.voters.isEmpty else { return }
+        if !state.consists(of: cluster.members) || !state.hasSameMembers(as: cluster.confState) {
+            add(
+                Finding(
+                    .warning, file,
+                    "the Raft configuration (\(cluster.confState.summary)) differs from that in the log (\(state.summary))",
+                    recovery: "the next start uses the log; this is normal after a restore from a snapshot"))
+        }
+    }
+
+    /// Returns Raft's configuration at the last entry in the database according to the log, as a start determines it;
+    /// nil if it is unknown.
+    private func configuration(of cluster: Cluster, _ log: LogCheck, _ applied: LogIndex) -> ConfState? {
+        var recorded = log.start.confState ?? ConfState()
+        if log.start.index > 0, recorded.voters.isEmpty {
+            // etcd 3.4 writes the configuration only to the `.snap` file.
+            guard let state = snapshots?.current?.metadata.confState else { return nil }
+            recorded = state
+        }
+        let entries = log.contents?.entries.prefix { $0.index <= applied.rawValue } ?? []
+        return cluster.configuration(after: recorded, entries.compactMap { ConfChange($0) })
+    }
+}

@@ -1,0 +1,208 @@
+internal import Apply
+internal import Environment
+internal import EtcdMessages
+internal import MVCC
+internal import Node
+internal import Primitives
+internal import RaftStorage
+internal import Store
+
+/// Writes the recoverable data of a checked directory to a new data directory. The old one is not changed.
+///
+/// ```
+/// the database has errors, and the log contains all entries    log only: the next start builds the database
+/// the older state of the database has no errors                that state, and the log after it
+/// otherwise                                                    the readable records, and the log after them
+/// the log has errors before the last entry in the database     a log that begins with a snapshot at that entry
+/// ```
+package struct DirectoryRepair {
+    private let check: DirectoryCheck
+    private let target: MemberFiles
+    private var disk: any Disk { check.disk }
+
+    /// - Parameter directory: Absolute path of a new or empty directory.
+    package init(of check: DirectoryCheck, to directory: String) throws(RecoveryError) {
+        self.check = check
+        target = MemberFiles(dataDirectory: directory)
+        let old = check.files.dataDirectory
+        guard directory != old, !directory.hasPrefix(old + "/") else { throw .unusableTarget(directory) }
+        let names = try onDisk { [disk = check.disk] () throws(DiskError) in
+            try disk.exists(directory) ? try disk.list(directory) : []
+        }
+        guard names.isEmpty else { throw .unusableTarget(directory) }
+    }
+
+    /// Writes the new directory and verifies it.
+    ///
+    /// - Returns: The report of the new directory.
+    package func run() throws(RecoveryError) -> CheckReport {
+        try onDisk { () throws(DiskError) in
+            try disk.makeDirectory(target.snapDirectory)
+            for path in [target.snapDirectory, target.dataDirectory + "/member", target.dataDirectory] {
+                try disk.syncDirectory(path)
+            }
+        }
+        let isDamaged = check.database?.hasErrors ?? true
+        if isDamaged, LogCheck.containsAllData(disk: disk, path: check.files.logDirectory) {
+            try writeLog(from: WALSnapshot(), nil)
+        } else if isDamaged, let older = olderDatabase() {
+            try write(older)
+        } else if let database = check.database {
+            try write(database)
+        } else {
+            throw .nothingToRecover("there is no usable database, and the log does not contain all entries")
+        }
+        let result = try DirectoryCheck(disk: disk, files: target)
+        defer { result.close() }
+        if !check.isSound, result.database?.cluster?.members.count ?? 0 > 1 { result.add(Self.quorumWarning) }
+        return result.report
+    }
+
+    /// Raft relies on the entries and votes that a member has acknowledged. With fewer of them, it could elect a leader
+    /// that lacks committed entries.
+    private static let quorumWarning = Finding(
+        .warning, "member/wal", "the member may lack entries that it had acknowledged to the other members",
+        recovery: "if they still have a quorum, remove this member and add it again instead; otherwise start it with "
+            + "--force-new-cluster")
+
+    /// Returns the state of the database before its last transaction, if it has no errors and the log contains the
+    /// entries after it.
+    private func olderDatabase() -> DatabaseCheck? {
+        guard let current = check.database, let log = check.log, log.isComplete, let bolt = try? current.bolt.previous()
+        else { return nil }
+        let older = DatabaseCheck(bolt, file: current.file)
+        guard !older.hasErrors, let index = older.store?.appliedIndex, index.rawValue >= log.start.index else {
+            return nil
+        }
+        return older
+    }
+
+    private func onDisk<Result>(_ body: () throws(DiskError) -> Result) throws(RecoveryError) -> Result {
+        do throws(DiskError) {
+            return try body()
+        } catch {
+            throw .disk(error)
+        }
+    }
+
+    // MARK: Database
+
+    private func write(_ database: DatabaseCheck) throws(RecoveryError) {
+        guard database.store != nil else {
+            throw .nothingToRecover("the position of the database in the log cannot be read")
+        }
+        let contents: SnapshotContents
+        do throws(StoreError) {
+            let new = try Store.open(disk: disk, path: target.databasePath)
+            defer { new.close() }
+            try copy(database.bolt, to: new)
+            let view = new.committedView()
+            defer { new.release(view) }
+            contents = try SnapshotContents(view)
+        } catch {
+            throw .failed("\(error)")
+        }
+        try writeLog(behind: contents)
+    }
+
+    /// Copies the readable records of all buckets.
+    private func copy(_ bolt: BoltInspection, to new: Store) throws(StoreError) {
+        var failure: StoreError?
+        var bucket = Bucket.alarm
+        _ = bolt.survey { name, key, value in
+            if failure != nil { return }
+            if bucket.name != name {
+                guard let next = Bucket.allCases.first(where: { $0.name == name }) else { return }
+                bucket = next
+            }
+            if bucket == .key, !KeyHistoryCheck.isReadable(key: key, value: value) { return }
+            new.put(bucket, key: Bytes(copying: key), value: Bytes(copying: value))
+            guard new.pendingByteCount > Self.commitByteCount || new.pendingChangeCount > Self.commitChangeCount else {
+                return
+            }
+            do throws(StoreError) {
+                try Self.commit(new)
+            } catch {
+                failure = error
+            }
+        }
+        if let failure { throw failure }
+        try Self.commit(new)
+    }
+
+    /// Limits of one transaction, so that the size of the database does not matter.
+    private static let commitByteCount = 16 << 20
+    private static let commitChangeCount = 50_000
+
+    private static func commit(_ store: Store) throws(StoreError) {
+        store.freeze()
+        guard var committer = store.beginCommit(syncedIndex: LogIndex(.max)) else { return }
+        do throws(BoltError) {
+            store.finishCommit(try committer.run())
+        } catch {
+            throw StoreError(error)
+        }
+    }
+
+    // MARK: Log
+
+    /// Writes the log for a copied database.
+    ///
+    /// - Parameter contents: The position and the members in the database.
+    private func writeLog(behind contents: SnapshotContents) throws(RecoveryError) {
+        let log = check.log
+        if let log, log.term(at: contents.index) != nil, log.start.index == 0 || check.snapshots?.current != nil {
+            return try writeLog(from: log.start, check.snapshots?.current)
+        }
+        var contents = contents
+        contents.term = log?.term(at: contents.index) ?? contents.term
+        contents.confState = ConfState()
+        contents.confState.voters = contents.membership.members.filter { !$0.isLearner }.map(\.id.rawValue)
+        contents.confState.learners = contents.membership.members.filter(\.isLearner).map(\.id.rawValue)
+        guard contents.index > .zero, contents.term > .zero, !contents.confState.voters.isEmpty else {
+            throw .nothingToRecover("the log is damaged, and the database contains no term or no members")
+        }
+        try writeLog(from: contents.record, contents.raftSnapshot)
+    }
+
+    /// Writes a log that begins with a snapshot and continues with the readable entries after it.
+    private func writeLog(from record: WALSnapshot, _ snapshot: RaftSnapshot?) throws(RecoveryError) {
+        do {
+            let directory = check.files.logDirectory
+            guard let metadata = try WALReader.metadata(disk: disk, directory: directory) else {
+                throw RecoveryError.nothingToRecover(
+                    "no log segment contains the IDs of the member and the cluster; restore the database with "
+                        + "'snapshot restore --skip-hash-check'")
+            }
+            // A start reads the log from the same position, unless the log is to replace the database.
+            let start = record.index == 0 ? record : check.log?.start
+            let old = try? WALReader.readReadable(disk: disk, directory: directory, from: start, retention: .complete)
+                .contents
+            var entries = (old?.entries ?? [])[...].drop { $0.index <= record.index }
+            if entries.first?.index != record.index + 1 { entries = [] }
+            var state = old?.hardState ?? HardState()
+            let lastTerm = entries.last?.term ?? record.term
+            if state.term < lastTerm { (state.term, state.vote) = (lastTerm, 0) }
+            state.commit = min(max(state.commit, record.index), entries.last?.index ?? record.index)
+            let writer = try WALWriter.create(disk: disk, directory: target.logDirectory, metadata: metadata)
+            defer { writer.close() }
+            if record.index > 0, let snapshot {
+                try SnapshotDirectory(disk: disk, path: target.snapDirectory).save(snapshot)
+                try writer.saveSnapshot(record)
+            }
+            while entries.count > Self.batchEntryCount {
+                try writer.append(state: nil, entries: Array(entries.prefix(Self.batchEntryCount)))
+                entries = entries.dropFirst(Self.batchEntryCount)
+            }
+            try writer.append(state: state, entries: Array(entries))
+            try writer.sync()
+        } catch let error as RecoveryError {
+            throw error
+        } catch {
+            throw .failed("\(error)")
+        }
+    }
+
+    /// Number of log entries that are written at once.
+    private static let batchEntryCount = 1000
+}

@@ -1,0 +1,78 @@
+package import Edge
+package import EtcdMessages
+package import Primitives
+
+/// A client for etcd's gRPC API, based on the gRPC C core, for tests, benchmarks and tools. It has one connection and
+/// is used by one thread.
+///
+/// ```swift
+/// let client = EtcdClient(try ListenAddress(parsing: "127.0.0.1:2379"))
+/// var request = PutRequest()
+/// request.key = Bytes(text: "key")
+/// let response: Result<PutResponse, EtcdError> = client.call("/etcdserverpb.KV/Put", request)
+/// client.close()
+/// ```
+package final class EtcdClient {
+    /// The underlying connection, for concurrent calls.
+    package let channel: GRPCClientChannel
+    /// Timeout of unary calls, in nanoseconds.
+    package var timeoutNanoseconds: UInt64 = 10_000_000_000
+
+    /// Creates a client for the server at an address. It connects with the first call.
+    ///
+    /// - Parameter certificates: Encrypt the connection; nil for a connection without TLS.
+    package init(_ address: ListenAddress, certificates: Certificates? = nil) {
+        channel = GRPCClientChannel(address, certificates: certificates)
+    }
+
+    /// Ends all calls and frees the connection. Every client must be closed.
+    package func close() {
+        channel.close()
+    }
+
+    /// Logs in as a user. Later calls send the user's token.
+    package func authenticate(user: String, password: String) throws(EtcdError) {
+        var request = AuthenticateRequest()
+        request.name = Bytes(text: user)
+        request.password = Bytes(text: password)
+        let result = call("/etcdserverpb.Auth/Authenticate", request, returning: AuthenticateResponse.self)
+        channel.metadata = [GRPCMetadataEntry("token", try result.get().token.text)]
+    }
+
+    /// Makes a unary call and waits for its response.
+    ///
+    /// - Returns: The response or an error: the server's error, `DeadlineExceeded` after the timeout, `Unavailable` if
+    ///   the server cannot be reached, or `Internal` if the response cannot be decoded.
+    package func call<Request: EtcdMessage, Response: EtcdMessage>(
+        _ path: String, _ request: Request, returning: Response.Type = Response.self
+    ) -> Result<Response, EtcdError> {
+        channel.call(path, message: request.encoded(), timeoutNanoseconds: timeoutNanoseconds)
+            .mapError(\.error)
+            .flatMap(Self.decode)
+    }
+
+    /// Opens a bidirectional stream, such as `/etcdserverpb.Watch/Watch`.
+    package func openStream<Request: EtcdMessage, Response: EtcdMessage>(
+        _ path: String, sending: Request.Type = Request.self, receiving: Response.Type = Response.self
+    ) -> EtcdStream<Request, Response> {
+        EtcdStream(channel: channel, call: channel.openStream(path))
+    }
+
+    /// Calls a server-streaming method, such as `/etcdserverpb.Maintenance/Snapshot`.
+    package func startServerStream<Request: EtcdMessage, Response: EtcdMessage>(
+        _ path: String, _ request: Request, receiving: Response.Type = Response.self
+    ) -> EtcdStream<Request, Response> {
+        EtcdStream(
+            channel: channel,
+            call: channel.startServerStream(path, message: request.encoded()))
+    }
+
+    /// Decodes a response.
+    package static func decode<Response: EtcdMessage>(_ message: Bytes) -> Result<Response, EtcdError> {
+        do throws(MessageError) {
+            return .success(try Response(decoding: message))
+        } catch {
+            return .failure(EtcdError(.internal, "grpc: failed to unmarshal the received message: \(error)"))
+        }
+    }
+}

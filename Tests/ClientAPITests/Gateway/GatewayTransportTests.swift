@@ -1,0 +1,275 @@
+import AllocationCounting
+import HTTPMessages
+import Primitives
+import Synchronization
+import Testing
+
+@testable import ClientAPI
+
+/// A transport without calls, which records the functions that are called with its IDs. Also counts calls.
+private final class BaseTransport: CallTransport, CallCounter {
+    var log: [String] = []
+    private(set) var openCalls = [CallID(index: 3, generation: 0)]
+    let arrivalNanoseconds: UInt64 = 5
+    let clockNanoseconds: UInt64 = 6
+
+    func respond(to call: CallID, prefix: RawSpan, body: Bytes) { log.append("respond \(call)") }
+    func fail(_ call: CallID, _ error: EtcdError) { log.append("fail \(call)") }
+    func canSend(_ call: CallID) -> Bool { false }
+    func send(_ call: CallID, prefix: RawSpan, body: Bytes) { log.append("send \(call)") }
+    func finish(_ call: CallID) { log.append("finish \(call)") }
+    func pauseReads(_ call: CallID) { log.append("pause \(call)") }
+    func resumeReads(_ call: CallID) { log.append("resume \(call)") }
+    func method(of call: CallID) -> MethodIndex? { MethodIndex(99) }
+    func peer(_ call: CallID) -> String? { "other" }
+    func withMetadata(_ call: CallID, _ key: StaticString, _ body: (RawSpan?) -> Void) { body(nil) }
+
+    func countStart(of method: MethodIndex) { log.append("started") }
+    func countReceived(_ method: MethodIndex, byteCount: Int) { log.append("received \(byteCount)") }
+    func countSent(_ method: MethodIndex, byteCount: Int) { log.append("sent \(byteCount)") }
+    func countEnd(of method: MethodIndex, _ status: StatusCode, start: UInt64) { log.append("ended \(status)") }
+}
+
+/// Records the calls that it receives.
+private final class TestHandler: CallHandler {
+    var log: [String] = []
+    var lastCall = CallID(index: 0, generation: 0)
+    /// Called for each message of a stream.
+    var whenReceived: (CallID) -> Void = { _ in }
+
+    private func record(_ call: CallID, _ text: String) {
+        lastCall = call
+        log.append(text)
+    }
+
+    func unaryCall(_ call: CallID, method: MethodIndex, message: RawSpan) { record(call, "unary \(message.byteCount)") }
+    func serverStreamCall(_ call: CallID, method: MethodIndex, message: RawSpan) { record(call, "server stream") }
+    func streamOpened(_ call: CallID, method: MethodIndex) { record(call, "opened") }
+    func streamMessage(_ call: CallID, message: RawSpan) {
+        record(call, "message \(message.byteCount)")
+        whenReceived(call)
+    }
+    func streamHalfClosed(_ call: CallID) { record(call, "half-closed") }
+    func sendCompleted(_ call: CallID) { record(call, "accepted") }
+    func callEnded(_ call: CallID) { record(call, "ended") }
+}
+
+@Suite struct GatewayTransportTests {
+    private let gateway = TestGateway()
+    private let base = BaseTransport()
+    private let handler = TestHandler()
+    private let transport: GatewayTransport
+    private let events = Mutexed()
+
+    /// Events that the transport has scheduled.
+    private final class Mutexed: Sendable {
+        let events = Mutex<[GatewayEvent]>([])
+
+        func take() -> [GatewayEvent] {
+            events.withLock { events in
+                defer { events = [] }
+                return events
+            }
+        }
+    }
+
+    init() {
+        let events = events
+        transport = GatewayTransport(gateway: gateway.gateway, base: base, counter: base) { event in
+            events.events.withLock { $0.append(event) }
+        }
+    }
+
+    private func open(
+        _ path: String, _ json: String, number: UInt64 = 1, fields: [HTTPField] = [], receivesMessages: Bool = false
+    ) throws -> CallID {
+        let request = gateway.open(
+            path, Bytes(text: json), fields: fields, number: number, receivesMessages: receivesMessages)
+        transport.deliver(.opened(try #require(request)), to: handler)
+        return handler.lastCall
+    }
+
+    private func parts() -> [String] { gateway.takeParts().map(\.text) }
+
+    @Test func unaryCalls() throws {
+        let call = try open("kv/range", #"{"key":"YQ=="}"#)
+        #expect(handler.log == ["unary 3"] && transport.openCalls == [CallID(index: 3, generation: 0), call])
+        #expect(transport.peer(call) == "ipv4:127.0.0.1:5" && transport.method(of: call) == MethodIndex(0))
+        // The header and the rest of a response are separate.
+        let (header, body): (Bytes, Bytes) = ([0x0a, 2, 8, 5], [0x20, 7])
+        transport.respond(to: call, prefix: header.span.bytes, body: body)
+        #expect(parts() == [#"200 {"header":{"cluster_id":"5"},"count":"7"}"#])
+        transport.fail(call, .noLeader)
+        transport.respond(to: call, prefix: header.span.bytes, body: body)
+        transport.deliver(.closed(1), to: handler)
+        #expect(parts().isEmpty && handler.log == ["unary 3"], "a call has one response")
+        #expect(base.log == ["started", "received 3", "sent 6", "ended ok"])
+
+        let next = try open("kv/put", "{}", number: 2)
+        #expect(next.index == call.index && next.generation == call.generation + 1)
+        transport.fail(next, .leaseNotFound)
+        #expect(parts() == [#"404 {"code":5,"message":"etcdserver: requested lease not found"}"#])
+    }
+
+    @Test func aFullQueueRejectsInputAndKeepsOtherEvents() throws {
+        _ = try open("watch", "", number: 1, receivesMessages: true)
+        var queue = GatewayQueue()
+        var count = 0
+        for number in 2...UInt64(GatewayQueue.maxByteCount / GatewayQueue.requestByteCount + 2) {
+            queue.append(.opened(try #require(gateway.open("kv/range", "{}", number: number))))
+            let rejections = parts().map { $0.prefix(3) }
+            if rejections.isEmpty { count += 1 } else { #expect(rejections == ["429"]) }
+        }
+        #expect((4000...4096).contains(count))
+        queue.append(.received(1, [[]]))
+        queue.append(.closed(2))
+        while let event = queue.next() { transport.deliver(event, to: handler) }
+        #expect(handler.log == ["opened"] + Array(repeating: "unary 0", count: count) + ["ended", "ended"])
+        #expect(parts().map { $0.prefix(3) } == ["429"])
+        queue.append(.opened(try #require(gateway.open("kv/range", "{}"))))
+        #expect(!queue.isEmpty)
+    }
+
+    @Test func otherCallsAreForwarded() {
+        let call = CallID(index: 3, generation: 0)
+        transport.respond(to: call, prefix: RawSpan(), body: [])
+        transport.send(call, prefix: RawSpan(), body: [])
+        transport.finish(call)
+        transport.fail(call, .noLeader)
+        transport.pauseReads(call)
+        transport.resumeReads(call)
+        #expect(base.log == ["respond 3.0", "send 3.0", "finish 3.0", "fail 3.0", "pause 3.0", "resume 3.0"])
+        #expect(transport.method(of: call) == MethodIndex(99) && transport.peer(call) == "other")
+    }
+
+    @Test func streamsDeliverMessagesOneAtATime() throws {
+        let transport = transport
+        handler.whenReceived = { transport.pauseReads($0) }
+        let call = try open("lease/keepalive", #"{"ID":1}{"ID":2}{"ID":"x"}{"ID":3}"#)
+        #expect(handler.log == ["opened", "message 2"])
+        #expect(transport.canSend(call))
+        transport.send(call, prefix: RawSpan(), body: [0x10, 1])
+        #expect(!transport.canSend(call) && parts() == ["chunk {\"result\":{\"ID\":\"1\"}}\n"])
+        transport.deliver(.accepted(1), to: handler)
+        #expect(transport.canSend(call))
+        handler.log = []
+        for expected in [["message 2"], ["half-closed"]] {
+            transport.resumeReads(call)
+            #expect(handler.log.isEmpty, "messages are not delivered within a function of the transport")
+            for event in events.take() { transport.deliver(event, to: handler) }
+            #expect(handler.log == expected)
+            handler.log = []
+        }
+        transport.finish(call)
+        #expect(parts() == ["end "] && transport.method(of: call) == nil)
+    }
+
+    @Test func streamsEndWithErrors() throws {
+        let first = try open("watch", "{}")
+        transport.fail(first, .noLeader)
+        let second = try open("watch", "{}", number: 2)
+        transport.send(second, prefix: RawSpan(), body: [])
+        transport.fail(second, .stopped)
+        #expect(
+            parts() == [
+                "503 {\"error\":{\"code\":14,\"message\":\"etcdserver: no leader\"}}\n", "chunk {\"result\":{}}\n",
+                "end {\"error\":{\"code\":14,\"message\":\"etcdserver: server stopped\"}}\n",
+            ])
+        transport.finish(try open("election/observe", "{}", number: 3))
+        #expect(parts() == ["200 "])
+    }
+
+    @Test func clientsCanDisconnect() throws {
+        let call = try open("lock/lock", #"{"name":"bA=="}"#)
+        transport.deliver(.closed(1), to: handler)
+        #expect(handler.log.last == "ended" && transport.openCalls.count == 1 && base.log.last == "ended canceled")
+        transport.fail(call, .noLeader)
+        #expect(parts().isEmpty)
+    }
+
+    @Test func headerFieldsAreMetadata() throws {
+        let call = try open(
+            "kv/range", "{}",
+            fields: [
+                HTTPField("Authorization", "t1"), HTTPField("Grpc-Metadata-HasLeader", "true"),
+                HTTPField("Token", "t2"),
+            ])
+        #expect(transport.metadata(call, "authorization") == Bytes(text: "t1"))
+        #expect(transport.hasMetadata(call, "hasleader", value: "true"))
+        #expect(transport.metadata(call, "token") == nil)
+        #expect(transport.metadata(call, "grpcgateway-authorization") == Bytes(text: "t1"))
+    }
+
+    @Test func webSocketClientsSendMessagesLater() throws {
+        let call = try open("lease/keepalive", "", receivesMessages: true)
+        #expect(handler.log == ["opened"])
+        guard case .route(let route)? = gateway.gateway.match(HTTPRequest(method: "POST", path: "/v3/lease/keepalive"))
+        else { return }
+        for json in [#"{"ID":1}{"ID":300}"#, "[]", #"{"ID":2}"#] {
+            for event in gateway.gateway.events(Bytes(text: json), route, number: 1) {
+                transport.deliver(event, to: handler)
+            }
+        }
+        #expect(handler.log == ["opened", "message 2", "message 3", "half-closed"])
+        #expect(gateway.requestedMessageCount == 4, "messages after the end are requested and discarded")
+        transport.finish(call)
+        transport.deliver(.received(1, [[]]), to: handler)
+        #expect(handler.log.count == 4)
+    }
+
+    @Test func aPausedStreamRequestsNoMessages() throws {
+        let transport = transport
+        handler.whenReceived = { transport.pauseReads($0) }
+        let call = try open("lease/keepalive", "", receivesMessages: true)
+        transport.deliver(.received(1, [[], []]), to: handler)
+        for requestedCount in [1, 1, 2] {
+            #expect(gateway.requestedMessageCount == requestedCount)
+            transport.resumeReads(call)
+            for event in events.take() { transport.deliver(event, to: handler) }
+        }
+    }
+
+    @Test func waitingMessagesAreLimited() throws {
+        let transport = transport
+        handler.whenReceived = { transport.pauseReads($0) }
+        let large = [[], Bytes(repeating: 0, count: GatewayTransport.maxWaitingByteCount)]
+        func send(_ messages: [Bytes], number: UInt64) throws -> [String] {
+            _ = try open("lease/keepalive", "", number: number, receivesMessages: true)
+            transport.deliver(.received(number, messages), to: handler)
+            return parts().map { String($0.prefix(3)) }
+        }
+        #expect(try send(large, number: 1).isEmpty)
+        #expect(try send(large, number: 2) == ["429"] && handler.log.last == "ended")
+        #expect(try send([[], []], number: 3).isEmpty, "ordinary streams continue")
+        transport.deliver(.closed(1), to: handler)
+        #expect(try send(large, number: 4).isEmpty)
+    }
+
+    @Test func manyMessagesAreDeliveredInBatchesAtLinearCost() throws {
+        func allocatedByteCount(messageCount: Int) throws -> Int {
+            handler.log = []
+            let body = Bytes(text: String(repeating: "{}", count: messageCount))
+            let request = try #require(gateway.open("watch", body, number: UInt64(messageCount)))
+            #expect(request.exchange.request.body.isEmpty)
+            let before = allocated_byte_count()
+            transport.deliver(.opened(request), to: handler)
+            #expect(handler.log.count == 1 + GatewayTransport.maxBatchCount)
+            while let event = events.take().first { transport.deliver(event, to: handler) }
+            let byteCount = Int(allocated_byte_count() - before)
+            #expect(handler.log.count == messageCount + 2 && handler.log.last == "half-closed")
+            return byteCount
+        }
+        #expect(try allocatedByteCount(messageCount: 8000) < 6 * allocatedByteCount(messageCount: 2000))
+    }
+
+    @Test func webSocketTokens() {
+        func authorization(_ fields: [HTTPField]) -> [String] {
+            gateway.gateway.request(replacedBy: HTTPRequest(method: "GET", path: "/v3/watch", fields: fields))
+                .values(of: "Authorization")
+        }
+        let bearer = HTTPField("Sec-WebSocket-Protocol", "Bearer, t1")
+        #expect(authorization([bearer]) == ["Bearer t1"])
+        #expect(authorization([bearer, HTTPField("Cookie", "a=b; token=t2")]) == ["Bearer t2"])
+        #expect(authorization([HTTPField("Authorization", "t3")]).isEmpty)
+    }
+}

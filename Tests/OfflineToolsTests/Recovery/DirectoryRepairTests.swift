@@ -1,0 +1,112 @@
+import Environment
+import Node
+import OfflineTools
+import Primitives
+import SimulatedPlatform
+import Testing
+
+@Suite struct DirectoryRepairTests {
+    private let disk: SimulatedDisk
+    private let state: SampleMember.State
+
+    init() throws {
+        let member = try SampleMember()
+        try member.fill(seed: 3, count: 250)
+        for number in 0..<5 { try member.put("last \(number)", [1]) }
+        disk = SampleMember.stoppedDisk(member.disk)
+        state = try member.state()
+    }
+
+    /// Repairs the directory, and returns the repaired one as the data directory of another disk.
+    private func repaired() throws -> SimulatedDisk {
+        let check = try DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: "/data"))
+        defer { check.close() }
+        let report = try DirectoryRepair(of: check, to: "/repaired").run()
+        #expect(report.errorCount == 0, "\(report.text)")
+        let result = SampleMember.stoppedDisk(disk)
+        try result.removeTree("/data")
+        try result.rename("/repaired", to: "/data")
+        return SampleMember.stoppedDisk(result)
+    }
+
+    private func file(_ directory: String, suffix: String) -> String {
+        "/data/member/\(directory)/" + (disk.names(in: "/data/member/\(directory)").last { $0.hasSuffix(suffix) } ?? "")
+    }
+
+    @Test func aSoundDirectoryIsCopiedCompletely() throws {
+        let member = try SampleMember(disk: try repaired())
+        #expect(try member.state() == state)
+        try member.put("later", [])
+        member.close()
+        #expect(try SampleMember(disk: member.disk).state().revision == state.revision + 1)
+    }
+
+    @Test func theDamagedDirectoryStaysUnchanged() throws {
+        let before = disk.names(in: "/data/member/wal").map { disk.contents(of: "/data/member/wal/\($0)") }
+        let database = disk.contents(of: "/data/member/snap/db")
+        _ = try repaired()
+        #expect(disk.names(in: "/data/member/wal").map { disk.contents(of: "/data/member/wal/\($0)") } == before)
+        #expect(disk.contents(of: "/data/member/snap/db") == database)
+    }
+
+    @Test func theDatabaseSurvivesADamagedLog() throws {
+        disk.replace(with: Bytes(repeating: 7, count: 4096), at: 64, of: file("wal", suffix: ".wal"))
+        #expect(throws: NodeError.self) { try SampleMember(disk: SampleMember.stoppedDisk(disk)) }
+        let member = try SampleMember(disk: try repaired())
+        // The last five changes were only in the log.
+        #expect(try member.state().revision >= state.revision - 5)
+        #expect(try member.state().members == state.members && member.state().leases == state.leases)
+    }
+
+    @Test func theDatabaseSurvivesALostLogSegment() throws {
+        disk.lose(file("wal", suffix: ".wal"))
+        #expect(try SampleMember(disk: try repaired()).state().revision >= state.revision - 5)
+    }
+
+    @Test func aLostSnapFileIsWrittenAgain() throws {
+        for name in disk.names(in: "/data/member/snap") where name.hasSuffix(".snap") {
+            disk.lose("/data/member/snap/\(name)")
+        }
+        #expect(try DirectoryCheckTests.check(disk).errorCount == 1)
+        #expect(try SampleMember(disk: try repaired()).state() == state)
+    }
+
+    @Test func theOtherRecordsSurviveADamagedPage() throws {
+        let bytes = try #require(disk.contents(of: "/data/member/snap/db"))
+        // The page with the value of a key is found by its contents.
+        let offset = try #require(bytes.firstIndex(ofRun: Bytes(text: "leased ")))
+        disk.flipBit(0, at: offset, of: "/data/member/snap/db")
+        #expect(try DirectoryCheckTests.check(disk).findings.contains { $0.position.contains("bucket key") })
+        #expect(try SampleMember(disk: try repaired()).state().revision == state.revision)
+    }
+
+    @Test(arguments: ["/data", "/data/new", "/other"])
+    func anUnusableTargetIsRejected(target: String) throws {
+        disk.place([1], at: "/other/file")
+        let check = try DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: "/data"))
+        defer { check.close() }
+        #expect(throws: RecoveryError.unusableTarget(target)) { try DirectoryRepair(of: check, to: target) }
+    }
+
+    /// A new member's log still contains all entries, so nothing is lost with the database.
+    @Test func aYoungLogReplacesTheDatabase() throws {
+        let member = try SampleMember()
+        for number in 0..<10 { try member.put("key \(number)", [1]) }
+        try member.wait(milliseconds: 100)
+        let disk = SampleMember.stoppedDisk(member.disk)
+        disk.replace(with: Bytes(repeating: 0, count: 8192), at: 0, of: "/data/member/snap/db")
+        let check = try DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: "/data"))
+        #expect(check.report.findings.contains { $0.recovery.contains("all entries") }, "\(check.report.text)")
+        _ = try DirectoryRepair(of: check, to: "/repaired").run()
+        check.close()
+        try disk.removeTree("/data")
+        try disk.rename("/repaired", to: "/data")
+        #expect(try SampleMember(disk: SampleMember.stoppedDisk(disk)).state() == member.state())
+    }
+}
+
+extension Bytes {
+    fileprivate func firstIndex(ofRun run: Bytes) -> Int? {
+        indices.first { $0 + run.count <= count && self[$0] == run[0] && self[$0..<$0 + run.count].elementsEqual(run) }
+    }
+}
