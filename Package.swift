@@ -205,8 +205,29 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-log.git", from: "1.6.0"),
         .package(url: "https://github.com/apple/swift-nio.git", from: "2.101.2"),
     ],
-    targets: cLibraries() + modules() + testSupport() + tests()
+    targets: withIndirectDependencies(cLibraries() + modules() + testSupport() + tests())
 )
+
+/// Adds the dependencies of each target's dependencies. An incremental build would not compile a target again after a
+/// change of a module that it imports without naming it.
+func withIndirectDependencies(_ targets: [Target]) -> [Target] {
+    var known: [String: Target] = [:]
+    for target in targets {
+        var seen = Set<String>()
+        target.dependencies = target.dependencies
+            .flatMap { [$0] + (known[name(of: $0)]?.dependencies ?? []) }
+            .filter { seen.insert(name(of: $0)).inserted }
+        known[target.name] = target
+    }
+    return targets
+}
+
+func name(of dependency: Target.Dependency) -> String {
+    switch dependency {
+    case .targetItem(let name, _), .productItem(let name, _, _, _), .byNameItem(let name, _): name
+    @unknown default: ""
+    }
+}
 
 func words(_ text: String) -> [String] { text.split(whereSeparator: \.isWhitespace).map(String.init) }
 
