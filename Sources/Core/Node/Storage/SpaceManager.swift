@@ -26,12 +26,12 @@ package struct SpaceSettings: Equatable, Sendable {
 ///
 /// Each member decides for its own file. Compactions and changes of alarms go through the log like those of a client.
 final class SpaceManager: Component {
-    /// Free space that a defragmentation could not remove. It does not count until `retryTime`.
+    /// Free space that a defragmentation could not remove. It does not count until the next attempt is due.
     private struct Residue {
         /// The least free space since that defragmentation began.
         var byteCount: Int
         /// In nanoseconds of the monotonic clock.
-        let retryTime: UInt64
+        let startTime: UInt64
     }
 
     private static let checkIntervalNanoseconds: UInt64 = 1_000_000_000
@@ -39,6 +39,8 @@ final class SpaceManager: Component {
     /// Pause after a compaction, each of which reads all records.
     private static let compactionPauseNanoseconds: UInt64 = 5_000_000_000
     private static let defragmentationRetryNanoseconds: UInt64 = 60_000_000_000
+    /// The same while writes are rejected. The free pages may only have been held for a reader.
+    private static let urgentRetryNanoseconds: UInt64 = 2_000_000_000
 
     // Percentages of the quota without its reserve.
     /// From this size on, space is low.
@@ -118,21 +120,24 @@ final class SpaceManager: Component {
         let freeByteCount = state.store.sizeByteCount - state.store.sizeInUseByteCount
         if let old = residue {
             residue?.byteCount = min(old.byteCount, freeByteCount)
-            if state.now >= old.retryTime { residue = nil }
+            let pause = hasAlarm ? Self.urgentRetryNanoseconds : Self.defragmentationRetryNanoseconds
+            if state.now >= old.startTime + pause { residue = nil }
         }
         let worthwhileByteCount = min(Self.minFreeByteCount, byteCount(percent: Self.minFreePercent))
         guard freeByteCount >= state.store.sizeByteCount / 100 * settings.defragmentationPercent,
             freeByteCount - (residue?.byteCount ?? 0) > worthwhileByteCount
         else { return }
         reached(.spaceDefragmented)
-        residue = Residue(byteCount: freeByteCount, retryTime: state.now + Self.defragmentationRetryNanoseconds)
+        residue = Residue(byteCount: freeByteCount, startTime: state.now)
         defragmentation.begin()
     }
 
+    private var hasAlarm: Bool {
+        state.applier.alarms.alarms(of: .noSpace).contains { $0.memberID == state.memberID.rawValue }
+    }
+
     private func disarm() {
-        guard settings.disarmsAlarm, !Canary.spaceNeverDisarmed.isChosen,
-            state.applier.alarms.alarms(of: .noSpace).contains(where: { $0.memberID == state.memberID.rawValue })
-        else { return }
+        guard settings.disarmsAlarm, hasAlarm, !Canary.spaceNeverDisarmed.isChosen else { return }
         reached(.spaceDisarmed)
         var request = AlarmRequest()
         request.action = .deactivate
