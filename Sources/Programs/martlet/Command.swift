@@ -1,6 +1,7 @@
 internal import ClientAPI
 internal import Environment
 internal import GRPCCore
+internal import Glibc
 internal import Logging
 internal import Platform
 internal import Primitives
@@ -100,11 +101,25 @@ enum Command {
             try server.run {
                 notifySupervisor(socket, log)
                 if format == .text, let url = server.clientURLs.first { welcome(url) }
+            } whenStopping: { hasFailed in
+                limitExit(code: hasFailed ? 1 : 0, log)
             }
             return 0
         } catch {
             // The server has logged the error.
             return 1
+        }
+    }
+
+    /// Ends the process after ten seconds, if it still waits for a thread. A blocked disk, a stalled log or an expensive
+    /// job must not keep a stopped member alive. Every acknowledged write is in the WAL.
+    private static func limitExit(code: Int32, _ log: Logger) {
+        startThread(name: "exit") {
+            Pause.sleep(nanoseconds: 9_000_000_000)
+            // The log itself may be blocked.
+            startThread(name: "exit-log") { log.warning("exiting without waiting for the remaining threads") }
+            Pause.sleep(nanoseconds: 1_000_000_000)
+            _exit(code)
         }
     }
 

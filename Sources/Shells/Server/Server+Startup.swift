@@ -20,9 +20,9 @@ internal import Synchronization
 /// Starts the parts of a member in order, and closes them in reverse order.
 extension Server {
     /// Runs the member on the current thread until it has stopped. The reason of a failure is logged.
-    func serve(whenReady: @escaping () -> Void) -> Result<Void, ServerError> {
+    func serve(whenStopping: (Bool) -> Void, whenReady: @escaping () -> Void) -> Result<Void, ServerError> {
         do {
-            return try runLoop(whenReady)
+            return try runLoop(whenReady, whenStopping)
         } catch {
             // etcd logs "discovery failed" for every error.
             let message = error is BootstrapError ? "discovery failed" : "failed to start"
@@ -33,7 +33,9 @@ extension Server {
 
     private var log: Logger { configuration.logger }
 
-    private func runLoop(_ whenReady: @escaping () -> Void) throws -> Result<Void, ServerError> {
+    private func runLoop(_ whenReady: @escaping () -> Void, _ whenStopping: (Bool) -> Void) throws -> Result<
+        Void, ServerError
+    > {
         log.info("starting a Martlet server", metadata: configuration.logFields)
         // Closed last, because responses refer to its file.
         var node: Node?
@@ -82,7 +84,7 @@ extension Server {
         receiveShutdownRequests(mailbox)
         defer { state.withLock { $0.mailbox = nil } }
         probes?.start()
-        return loop.run()
+        return loop.run(whenStopping: whenStopping)
     }
 
     private func openFrontEnds() throws -> any FrontEnds {

@@ -44,7 +44,7 @@ public final class Server: Sendable {
     /// - Throws: `ServerError`. The member has stopped then.
     public func start() async throws {
         try begin()
-        startThread(name: "loop") { [self] in _ = runMember {} }
+        startThread(name: "loop") { [self] in _ = runMember({}, { _ in }) }
         try await withTaskCancellationHandler {
             try await ready.wait()
         } onCancel: {
@@ -55,11 +55,14 @@ public final class Server: Sendable {
     /// Runs the member on the current thread until it has stopped. An alternative to `start` for programs that do
     /// nothing else.
     ///
-    /// - Parameter whenReady: Called on the current thread once the member serves clients.
+    /// - Parameters:
+    ///   - whenReady: Called on the current thread once the member serves clients.
+    ///   - whenStopping: Called on the current thread before it waits for the member's other threads, which a blocked
+    ///     disk can delay for ever. The process may end from then on. The argument is true after a failure.
     /// - Throws: The reason, unless the member stopped because of a shutdown request or its removal from the cluster.
-    public func run(whenReady: @escaping () -> Void = {}) throws(ServerError) {
+    public func run(whenReady: @escaping () -> Void = {}, whenStopping: (Bool) -> Void = { _ in }) throws(ServerError) {
         try begin()
-        try runMember(whenReady).get()
+        try runMember(whenReady, whenStopping).get()
     }
 
     private func begin() throws(ServerError) {
@@ -70,9 +73,11 @@ public final class Server: Sendable {
         guard isFirst else { throw .startFailed("a server can be started only once") }
     }
 
-    private func runMember(_ whenReady: @escaping () -> Void) -> Result<Void, ServerError> {
+    private func runMember(_ whenReady: @escaping () -> Void, _ whenStopping: (Bool) -> Void) -> Result<
+        Void, ServerError
+    > {
         let ready = ready
-        let result = serve {
+        let result = serve(whenStopping: whenStopping) {
             ready.complete(.success(()))
             whenReady()
         }
