@@ -56,7 +56,7 @@ final class ApplyFixture {
 
     /// Applies an entry, and finishes a compaction that it started.
     func apply(_ entry: RaftEntry) throws -> ApplyOutcome {
-        let outcome = try applier.apply(entry) { _ in awaitsResponses }
+        let outcome = try applier.apply(entry) { _ in awaitsResponses ? .bytes(.max) : .unwanted }
         while applier.mvcc.hasPendingCompaction { try applier.mvcc.compactionStep(budget: 1000) }
         return outcome
     }
@@ -69,7 +69,7 @@ final class ApplyFixture {
         entry.term = term
         entry.type = type
         entry.data = data
-        let outcome = try applier.apply(entry) { _ in awaitsResponses }
+        let outcome = try applier.apply(entry) { _ in awaitsResponses ? .bytes(.max) : .unwanted }
         #expect(store.appliedIndex == LogIndex(index) && store.appliedTerm == Term(term))
         return outcome
     }

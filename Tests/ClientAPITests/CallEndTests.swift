@@ -21,7 +21,8 @@ import Watch
         #expect(try member.error("KV/Range", RangeRequest(), []) != nil, "the member still responds")
     }
 
-    @Test(arguments: streams) func theServerEndsAStreamWhoseMessageWaits(method: EtcdMethod) throws {
+    @Test(arguments: streams.filter(\.isEndless)) func theServerEndsAStreamWhoseMessageWaits(method: EtcdMethod) throws
+    {
         try TestMember.with { member in
             try member.enableAuthentication()
             let call = member.client.openStream(method.path, metadata: invented)

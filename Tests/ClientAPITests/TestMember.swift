@@ -76,6 +76,8 @@ final class TestMember {
         writer = opened.writer
         var serviceSettings = serviceSettings
         serviceSettings.quotaByteCount = quotaByteCount
+        let post: @Sendable (JobResult) -> Void = { [releases] result in releases.results.withLock { $0.append(result) }
+        }
         let services: EtcdServices
         switch connection {
         case .direct:
@@ -83,7 +85,8 @@ final class TestMember {
             (self.transport, server, acceptor) = (transport, nil, nil)
             client = transport
             services = EtcdServices(
-                node: opened.node, transport: transport, certificates: transport, settings: serviceSettings)
+                node: opened.node, transports: Transports(grpc: transport, certificates: transport),
+                settings: serviceSettings, post: post)
         case .gRPC:
             let server = try GRPCServer(methods: EtcdMethod.registrations, settings: GRPCServerSettings())
             let acceptor = try Acceptor(name: "acceptor", settings: .init(), budget: DescriptorBudget(.clients))
@@ -92,7 +95,8 @@ final class TestMember {
             acceptor.start()
             (transport, self.server, self.acceptor) = (nil, server, acceptor)
             client = GRPCClientChannel(ListenAddress(host: "127.0.0.1", port: port))
-            services = EtcdServices(node: opened.node, transport: server, settings: serviceSettings)
+            services = EtcdServices(
+                node: opened.node, transports: Transports(grpc: server), settings: serviceSettings, post: post)
         }
         node = opened.node
         replica = Replica(
@@ -280,9 +284,6 @@ extension TestMember: ReplicaEnvironment {
     func run(_ job: BackupJob) { Issue.record("backups are off") }
     func run(_ job: PasswordJob) { passwordJobs.append(job) }
     func run(_ job: InstallJob) { results.append(job.run(disk: disk)) }
-    func completion(_ result: JobResult) -> @Sendable () -> Void {
-        { [releases] in releases.results.withLock { $0.append(result) } }
-    }
     func replicaIsReady() { isReady = true }
     func drainClients() {}
     func replicaStopped(_ error: NodeError?) { Issue.record("the member stopped: \(String(describing: error))") }

@@ -229,6 +229,8 @@ final class TestTransport: CallTransport, ClientCertificates, TestClient {
         change(call) { $0.status = GRPCStatus(code: error.code.rawValue, message: Bytes(text: error.message)) }
     }
 
+    func discard(_ call: CallID) {}
+
     func canSend(_ call: CallID) -> Bool {
         openCall(call).map { $0.response == nil } ?? false
     }

@@ -1,6 +1,9 @@
 """Tests startup, logs, rejected settings and shutdown, as operators and supervisors know them from etcd."""
+import contextlib
 import json
+import os
 import signal
+import socket
 import subprocess
 import tempfile
 import time
@@ -181,3 +184,54 @@ def test_shutdown_under_load():
     check("the server stops without a crash after SIGTERM under load", all(code in (0, -15) for code in codes), codes)
     check("all acknowledged writes exist after each restart", not trial.errors, "; ".join(trial.errors[:3]))
     check("a watch received each acknowledged write once and in order", not trial.follower.errors, "; ".join(trial.follower.errors[:3]))
+
+
+def fill(client, megabytes):
+    for start in range(0, megabytes * 1000, 100):
+        client.call("KV/Txn", success=[{"request_put": {"key": b"%07d" % number, "value": bytes(1000)}} for number in range(start, start + 100)])
+
+
+def test_abandoned_hashes_delay_neither_snapshots_nor_the_shutdown():
+    with Server() as server, server.client() as client:
+        fill(client, 50)
+        hash_keys = client.channel.unary_unary("/etcdserverpb.Maintenance/HashKV")
+        for future in [hash_keys.future(b"", timeout=1) for _ in range(3000)]:
+            future.exception()
+        peer_port = int(server.command[server.command.index("--listen-peer-urls") + 1].rsplit(":", 1)[1])
+        for _ in range(1000):
+            with socket.create_connection(("127.0.0.1", peer_port)) as connection:
+                connection.sendall(b"GET /members/hashkv HTTP/1.1\r\nHost: m\r\nContent-Length: 2\r\n\r\n{}")
+        assert sum(len(data) for data in client.channel.unary_stream("/etcdserverpb.Maintenance/Snapshot")(b"", timeout=30)) > 50_000_000
+        assert server.stop() == 0 and log_records(server.log)[-1]["msg"] == "stopped"
+
+
+def test_a_snapshot_in_progress_is_completed_during_a_shutdown():
+    with Server() as server, server.client() as client:
+        fill(client, 30)
+        blobs = client.channel.unary_stream("/etcdserverpb.Maintenance/Snapshot")(b"", timeout=30)
+        next(blobs)
+        server.process.send_signal(signal.SIGTERM)
+        assert wait_until(lambda: not server.is_listening())
+        assert sum(len(data) for data in blobs) > 30_000_000
+        assert server.process.wait(20) == 0
+
+
+def test_a_blocked_thread_does_not_prevent_the_exit(tmp_path):
+    os.mkfifo(path := tmp_path / "audit")
+    with open(os.open(path, os.O_RDONLY | os.O_NONBLOCK), "rb"), Server(flags=["--audit-log", str(path)]) as server, server.client() as client:
+        for _ in range(1500):
+            client.call("KV/Put", key=b"k")
+        assert server.stop() == 0
+
+
+def test_sigterm_ends_a_bootstrap():
+    """The other members accept connections, but never respond."""
+    with contextlib.ExitStack() as stack:
+        silent = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(4)]
+        others = "".join(f",o{number}=http://127.0.0.1:{listener.getsockname()[1]}" for number, listener in enumerate(silent))
+        server = Server(flags=["--initial-cluster-state=existing"])
+        stack.callback(server.close)
+        server.command[server.command.index("--initial-cluster") + 1] += others
+        server.launch()
+        assert wait_until(server.is_listening)
+        assert server.stop() == 0 and not os.path.exists(server.path("wal")), server.log_tail()

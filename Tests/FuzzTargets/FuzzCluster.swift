@@ -27,7 +27,7 @@ final class FuzzCluster {
         var services = EtcdServicesSettings()
         services.acceptsCommonNames = true
         if hasLowLimits {
-            (settings.rangeSlice, settings.lendingByteCount) = (RangeBudget(byteCount: 1, keyCount: 1), 1)
+            (settings.rangeSlice, settings.responses.lendingByteCount) = (RangeBudget(byteCount: 1, keyCount: 1), 1)
             (services.capacityByteCount, services.reportedRequestNanoseconds) = (40_000, 0)
             services.audit = AuditOutput { _ = $0.line(time: "") }
         }

@@ -38,7 +38,9 @@ final class FuzzMember: ReplicaEnvironment {
         replica = Replica(
             node: opened.node,
             services: EtcdServices(
-                node: opened.node, transport: gateway.transport, certificates: transport, settings: services),
+                node: opened.node,
+                transports: Transports(grpc: transport, certificates: transport, gateway: gateway.transport),
+                settings: services, post: { [results] in results.put($0) }),
             monitoring: MonitoringAPI(member: opened.node, scrape: { _ in { [] } }))
         replica.start()
     }
@@ -75,7 +77,6 @@ final class FuzzMember: ReplicaEnvironment {
     func run(_ job: BackupJob) { unreachable("backups are off") }
     func run(_ job: PasswordJob) { results.put(job.run(hasher: SimulatedPasswordHasher(), entropy: &entropy)) }
     func run(_ job: InstallJob) { results.put(job.run(disk: disk)) }
-    func completion(_ result: JobResult) -> @Sendable () -> Void { { [results] in results.put(result) } }
     func send(_ messages: [RaftMessage]) { self.messages += messages }
     func send(_ request: PeerRequest) { requests.append(request) }
 

@@ -135,6 +135,8 @@ final class FuzzTransport: CallTransport, ClientCertificates {
         complete(id)
     }
 
+    func discard(_ id: CallID) {}
+
     func finish(_ id: CallID) {
         assertAlways(complete(id)?.method.kind != .unary, "a unary call has a response")
     }

@@ -53,8 +53,11 @@ final class GatewayCall: FuzzCall {
     func receive() -> Bool {
         let taken = parts.take()
         for make in taken {
+            var part = make()
+            if case .large(let inner, _) = part { part = inner }
             assertAlways(!isComplete, "a response ends once")
-            switch make() {
+            switch part {
+            case .large, .discard: unreachable("a client that reads at once loses no response")
             case .response(let response):
                 assertAlways(!hasBegun, "a complete response is the only part")
                 check(response.body)

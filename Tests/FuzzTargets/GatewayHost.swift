@@ -28,7 +28,9 @@ final class GatewayHost {
     init(_ gateway: JSONGateway = standard, base: FuzzTransport, _ traffic: Traffic) {
         (self.gateway, self.traffic) = (gateway, traffic)
         port = GatewayPort(gateway: gateway) { [events] in events.put($0) }
-        transport = GatewayTransport(gateway: gateway, base: base, counter: counter) { [events] in events.put($0) }
+        transport = GatewayTransport(gateway: gateway, clock: { base.clockNanoseconds }, counter: counter) { [events] in
+            events.put($0)
+        }
     }
 
     var hasOpenCalls: Bool { counter.openCount != 0 || !transport.openCalls.isEmpty }

@@ -17,7 +17,8 @@ import Testing
                 bytes.copied.append(number)
                 Self.part.withUnsafeBytes { bytes.append(lent: $0) }
             }
-            server.respond(to: call, prefix: RawSpan(), body: LargeBody(bytes) { isReleased.update { $0 = true } })
+            let charge = ResponseCharge { _ in isReleased.update { $0 = true } }
+            server.respond(to: call, prefix: RawSpan(), body: LargeBody(bytes, charge: charge))
         }
     }
 
@@ -31,19 +32,20 @@ import Testing
         }
     }
 
-    @Test(arguments: [false, true]) func anUnreadBodyIsReleasedAtItsDeadlineOrWithItsConnection(isClosed: Bool) throws {
-        var settings = GRPCServerSettings()
-        settings.minReadBytesPerSecond = 1e12
-        if !isClosed { settings.loanTimeoutNanoseconds = 200_000_000 }
-        try withServer(settings: settings) { server, _ in
+    @Test(arguments: [false, true]) func anUnreadBodyIsReleasedWhenItIsDiscardedOrWithItsConnection(isClosed: Bool)
+        throws
+    {
+        try withServer { server, _ in
             let connection = RawConnection(port: server.port)
             connection.write(Frames.preface + Frames.settings + Frames.headers(path: TestMethod.hold.path, stream: 1))
             connection.write(Frames.frame(type: 0, flags: 1, stream: 1, [0, 0, 0, 0, 0]))
             try respond(server)
+            usleep(100_000)
+            #expect(!isReleased.value)
             if isClosed {
-                usleep(100_000)
-                #expect(!isReleased.value)
                 connection.endWriting()
+            } else {
+                server.perform { [call = server.seen.value.held[0]] server, _ in server.discard(call) }
             }
             withExtendedLifetime(connection) { #expect(server.wait { _ in isReleased.value }) }
         }

@@ -83,10 +83,10 @@ import Testing
     }
 
     @Test func lentRecordsStayValidUntilTheResponseIsReleased() throws {
-        let member = try member { $0.lendingByteCount = 1 }
+        let member = try member { $0.responses.lendingByteCount = 1 }
         let viewCount = member.node.store.openViewCount
         member.unsent = []
-        let token = list(member)
+        _ = list(member)
         member.settle()
         let body = try #require(member.unsent?.first).response.body
         #expect(body.lentByteCount > 5 * body.copied.count)
@@ -98,32 +98,33 @@ import Testing
         }
         #expect(try RangeResponse(decoding: body.joined()).kvs.map(\.value) == (0..<Self.keyCount).map { [UInt8($0)] })
         #expect(member.node.store.openViewCount == viewCount + 1)
-        member.complete(.responseReleased(token))
-        #expect(member.node.store.openViewCount == viewCount && member.node.longRanges.usedByteCount == 0)
+        member.release(try #require(member.unsent?.first).response)
+        #expect(member.node.store.openViewCount == viewCount && member.node.responses.usedByteCount == 0)
     }
 
     @Test func longRangesWaitForTheBudgetButShortOnesDoNot() throws {
-        let member = try member { $0.responseByteCount = 100 }
+        let member = try member { $0.responses.pacedByteCount = 100 }
         member.unsent = []
-        for (number, token) in (0..<3).map({ _ in list(member) }).enumerated() {
+        for _ in 0..<3 { _ = list(member) }
+        for number in 0..<3 {
             member.settle()
             #expect(member.unsent?.count == number + 1 && member.node.longRanges.waitingCount == 2 - number)
             #expect(member.hasResponse(member.range("key 100")))
             #expect(
                 try RangeResponse(decoding: #require(member.unsent?.last).response.body.joined()).kvs.count
                     == Self.keyCount)
-            member.complete(.responseReleased(token))
+            member.release(try #require(member.unsent?.last).response)
         }
     }
 
     @Test func aClientThatDoesNotReadNeitherBlocksRangesNorLetsThemPinMoreViews() throws {
-        let member = try member { ($0.responseByteCount, $0.lendingByteCount) = (100, 1) }
+        let member = try member { ($0.responses.pacedByteCount, $0.responses.lendingByteCount) = (100, 1) }
         member.unsent = []
-        let tokens = [list(member), list(member)]
+        for _ in 0..<2 { _ = list(member) }
         member.settle()
         member.advance(milliseconds: 5000)
         member.settle()
-        for token in tokens { member.complete(.responseReleased(token)) }
+        for (_, response) in member.unsent ?? [] { member.release(response) }
         _ = list(member)
         member.settle()
         #expect(member.unsent?.map { $0.response.body.lentByteCount > 0 } == [true, false, true])
@@ -132,17 +133,82 @@ import Testing
     @Test(arguments: [false, true]) func keysThatAreCollectedForSortingUseTheBudget(byValue: Bool) throws {
         let member = try member()
         _ = list(member) { ($0.sortTarget, $0.sortOrder, $0.limit) = (byValue ? .value : .mod, .descend, 1) }
-        let before = member.node.longRanges.usedByteCount
+        let before = member.node.responses.usedByteCount
         member.runReader()
-        #expect(member.node.longRanges.usedByteCount == before + 16 * (byValue ? 56 + 18 : 56), "a record has 18 bytes")
+        #expect(member.node.responses.usedByteCount == before + 16 * (byValue ? 56 + 18 : 56), "a record has 18 bytes")
+    }
+
+    /// Returns a member whose budget holds two lists that are being sent, and their tokens.
+    private func memberWithUnreadLists() throws -> (TestMember, [RequestToken]) {
+        let member = try member {
+            $0.responses.maxByteCount = 5000
+            $0.responses.nanosecondsPerByte = 1_000_000
+        }
+        member.unsent = []
+        let tokens = (0..<2).map { _ in
+            defer { member.settle() }
+            return list(member)
+        }
+        try #require(member.unsent?.count == 2)
+        return (member, tokens)
+    }
+
+    @Test func aResponseIsRejectedUntilAnUnreadOneIsOverdue() throws {
+        let (member, unread) = try memberWithUnreadLists()
+        // Each list has 5 s, and 2 s for its length.
+        for milliseconds in [0, 6000] as [UInt64] {
+            member.advance(milliseconds: milliseconds)
+            let token = list(member)
+            member.settle()
+            #expect(member.reply(to: token) == .failure(.unreadResponses) && member.discarded.isEmpty)
+            #expect(member.hasResponse(member.range("key 100")))
+        }
+        member.advance(milliseconds: 1500)
+        let token = list(member)
+        member.settle()
+        #expect(member.unsent?.last?.token == token && member.discarded == [unread[0]])
+        for (_, response) in member.unsent ?? [] { member.release(response) }
+        #expect(member.node.responses.usedByteCount == 0)
+    }
+
+    @Test func streamsWaitWhileTheBudgetIsUsedUp() throws {
+        let (member, _) = try memberWithUnreadLists()
+        let (responses, first, second) = (member.node.responses, member.token(), member.token())
+        #expect(responses.admitMessage(on: first))
+        let charge = responses.chargeMessage(byteCount: 3000, on: first)
+        #expect(!responses.admitMessage(on: second))
+        member.pump()
+        #expect(member.readyStreams.isEmpty)
+        member.complete(.charge(charge, .released))
+        #expect(member.readyStreams == [second] && responses.admitMessage(on: second))
+    }
+
+    @Test func aResponseThatExceedsTheBudgetOnItsOwnIsRejected() throws {
+        let member = try member { $0.responses.maxByteCount = 1000 }
+        let viewCount = member.node.store.openViewCount
+        let token = list(member)
+        member.settle()
+        #expect(member.reply(to: token) == .failure(.responseTooLarge))
+        #expect(member.node.store.openViewCount == viewCount && member.node.responses.usedByteCount == 0)
+    }
+
+    @Test func aResponseWithLentRecordsIsDiscardedAfterFiveMinutes() throws {
+        let member = try member { $0.responses.lendingByteCount = 1 }
+        member.unsent = []
+        let token = list(member)
+        member.settle()
+        member.advance(milliseconds: 304_000)
+        #expect(member.discarded.isEmpty)
+        member.advance(milliseconds: 2000)
+        #expect(member.discarded == [token])
     }
 
     @Test func cancelledRangesAreNotContinued() throws {
-        let member = try member { $0.responseByteCount = 100 }
+        let member = try member { $0.responses.pacedByteCount = 100 }
         let viewCount = member.node.store.openViewCount
         for token in [list(member), list(member)] { member.node.cancel(token) }
         member.runReader()
         #expect(member.readJobs.isEmpty && member.node.store.openViewCount == viewCount)
-        #expect(member.node.longRanges.usedByteCount == 0)
+        #expect(member.node.responses.usedByteCount == 0)
     }
 }

@@ -117,7 +117,7 @@ import Testing
                 if withHashes {
                     _ = member.hashKV()
                     let token = member.token()
-                    member.node.reads.hash(token)
+                    member.node.hashes.hash(token)
                     member.pump()
                     _ = member.hashKV()
                 }

@@ -207,7 +207,7 @@ import Testing
             member.compact(1, physical: true),
         ]
         member.node.reads.memberList(isLinearizable: false, member.token())
-        member.node.reads.hash(member.token())
+        member.node.hashes.hash(member.token())
         member.node.complete(.failed(.inconsistent("a second failure")))
         member.advance(milliseconds: 8000)
         #expect(!member.hasResponse(unsynced))

@@ -288,7 +288,7 @@ final class TestCluster {
             member.node.peerRequests.completed(
                 peerRequest.number, .success(.version(server: version, cluster: "3.0.0")))
             return
-        case .hashKV(let revision): receiver.node.reads.hashKV(revision: revision, token)
+        case .hashKV(let revision): receiver.node.hashes.hashKV(revision: revision, token)
         }
         pendingRequests.append(
             PendingRequest(requester: requester, peerRequest: peerRequest, receiver: peerRequest.to, token: token))

@@ -41,6 +41,7 @@ final class TestMember {
     private(set) var replies: [(token: RequestToken, result: Result<EncodedResponse, EtcdError>)] = []
     /// Large responses that the transport still uses; nil if it sends them at once.
     var unsent: [(token: RequestToken, response: LargeResponse)]?
+    private(set) var discarded: [RequestToken] = []
     var readyStreams: [RequestToken] = []
     /// Snapshots from leaders that were not opened yet.
     var preparations: [SnapshotPreparation] = []
@@ -92,8 +93,8 @@ final class TestMember {
 
     /// Collects the node's effects, which the test executes later.
     func pump() {
-        var released: [RequestToken] = []
-        defer { for token in released { complete(.responseReleased(token)) } }
+        var released: [LargeResponse] = []
+        defer { for response in released { release(response) } }
         for effect in node.takeEffects() {
             onEffect?(effect)
             switch effect {
@@ -110,8 +111,12 @@ final class TestMember {
             case .respondLarge(let token, let response) where unsent != nil: unsent?.append((token, response))
             case .respondLarge(let token, let response):
                 replies.append(
-                    (token, .success(EncodedResponse(revision: response.revision, body: response.body.joined()))))
-                released.append(token)
+                    (
+                        token,
+                        .success(EncodedResponse(revision: response.outline.revision, body: response.body.joined()))
+                    ))
+                released.append(response)
+            case .discardResponses(let token): discarded.append(token)
             case .streamReady(let token): readyStreams.append(token)
             case .snapshotOpened(let token, let snapshot): snapshots.append((token, snapshot))
             case .snapshotChunk(let token, let result): chunks.append((token, result))
@@ -127,6 +132,9 @@ final class TestMember {
             }
         }
     }
+
+    /// Reports that the transport has sent a large response.
+    func release(_ response: LargeResponse) { complete(.charge(response.charge, .released)) }
 
     /// The reports of defragmentations.
     var defragmentations: [DefragmentationReport] {
@@ -265,7 +273,7 @@ final class TestMember {
 
     func hashKV(_ revision: Int64 = 0) -> RequestToken {
         let token = token()
-        node.reads.hashKV(revision: revision, token)
+        node.hashes.hashKV(revision: revision, token)
         pump()
         return token
     }

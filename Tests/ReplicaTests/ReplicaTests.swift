@@ -31,7 +31,9 @@ import Testing
                 disk: disk, settings: NodeSettings(dataDirectory: "/data"), monotonicNanoseconds: 0, unixNanoseconds: 0)
             node = opened.node
             writer = opened.writer
-            let services = EtcdServices(node: opened.node, transport: transport, settings: EtcdServicesSettings())
+            let services = EtcdServices(
+                node: opened.node, transports: Transports(grpc: transport), settings: EtcdServicesSettings()
+            ) { _ in Issue.record("no response is large") }
             let monitoring = MonitoringAPI(member: opened.node, scrape: { _ in { [] } })
             replica = Replica(node: opened.node, services: services, monitoring: monitoring)
             replica.start()
@@ -47,7 +49,6 @@ import Testing
         func run(_ job: BackupJob) { Issue.record("backups are off") }
         func run(_ job: PasswordJob) { Issue.record("no password was sent") }
         func run(_ job: InstallJob) { results.append(job.run(disk: disk)) }
-        func completion(_ result: JobResult) -> @Sendable () -> Void { { Issue.record("no range is long") } }
         func send(_ messages: [RaftMessage]) {}
         func sendSnapshot(
             _ snapshot: StoreSnapshot, _ message: RaftMessage, to member: MemberID, _ token: RequestToken
@@ -102,6 +103,7 @@ import Testing
         var clockNanoseconds: UInt64 { 0 }
         func respond(to call: CallID, prefix: RawSpan, body: Bytes) {}
         func fail(_ call: CallID, _ error: EtcdError) {}
+        func discard(_ call: CallID) {}
         func canSend(_ call: CallID) -> Bool { false }
         func send(_ call: CallID, prefix: RawSpan, body: Bytes) {}
         func finish(_ call: CallID) {}

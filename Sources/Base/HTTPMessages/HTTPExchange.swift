@@ -13,14 +13,10 @@ package struct HTTPExchange: Sendable {
         case chunk(Bytes, fields: [HTTPField])
         /// The end of the body, with its last chunk.
         case end(Bytes)
-
-        /// Size of the part's body in bytes.
-        package var byteCount: Int {
-            switch self {
-            case .response(let response): response.body.count
-            case .chunk(let bytes, _), .end(let bytes): bytes.count
-            }
-        }
+        /// One of the parts above. The server retains the charge until most of the part is sent.
+        indirect case large(Part, ResponseCharge)
+        /// Closes the connection if it still retains a charge of this exchange.
+        case discard
     }
 
     /// An event that the server reports on its own thread.

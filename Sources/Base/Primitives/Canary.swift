@@ -152,6 +152,21 @@
     /// The size of a prefix includes records that were replaced or deleted.
     case usageKeepsReplacedRecords
 
+    // MARK: Responses to clients
+
+    /// A unary response is sent although the budget has no room for it.
+    case responsesExceedBudget
+    /// Streams build messages although the budget is used up.
+    case streamsExceedBudget
+    /// Responses that a client does not read are never replaced, so they exclude those of other clients.
+    case unreadResponsesStay
+    /// The view of a response with lent records is released before the response is sent.
+    case lentViewsReleasedEarly
+    /// The gateway does not report that a connection has accepted a message, so the stream stalls.
+    case gatewayStreamsStall
+    /// A front end's transport never resumes a stream that was paused.
+    case frontEndsStayPaused
+
     // MARK: Shutdown
 
     /// A leader ends without transferring its leadership, so the cluster needs an election.

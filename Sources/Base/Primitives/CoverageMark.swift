@@ -167,6 +167,20 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case admissionQueuedBelowShare
     /// A request was rejected, because its client had filled the queue.
     case admissionRejected
+    /// A response was rejected, because it alone would need too much memory.
+    case responseTooLarge
+    /// A response was rejected, because others had used up the budget.
+    case responseRejected
+    /// A write was executed, but its response had too many records.
+    case responseOmitted
+    /// A stream waited for the budget.
+    case responseStreamWaited
+    /// A response that its client had not read was dropped.
+    case responseDiscarded
+    /// A response had pinned its view for too long.
+    case responseLoanExpired
+    /// A call passed through the JSON gateway.
+    case gatewayCallOpened
     /// A member compacted its history, because space was low.
     case spaceCompacted
     /// A member defragmented its backend on its own.

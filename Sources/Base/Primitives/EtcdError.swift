@@ -51,6 +51,11 @@ extension EtcdError {
     /// code and text (etcd v3.6 `api/v3rpc/rpctypes/error.go`).
     package static let overloaded = EtcdError(.resourceExhausted, "etcdserver: too many requests")
     package static let retryDelaySeconds = 1
+    /// The errors of `ResponseBudget`, which etcd does not have.
+    package static let responseTooLarge = EtcdError(.resourceExhausted, "etcdserver: response is too large")
+    package static let responseOmitted = EtcdError(
+        .resourceExhausted, "etcdserver: request was executed, but its response is too large")
+    package static let unreadResponses = EtcdError(.resourceExhausted, "grpc: too many unread responses")
     package static let rootUserNotExist = EtcdError(.failedPrecondition, "etcdserver: root user does not exist")
     package static let rootRoleNotExist = EtcdError(
         .failedPrecondition, "etcdserver: root user does not have root role")

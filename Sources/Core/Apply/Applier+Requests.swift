@@ -7,7 +7,9 @@ internal import Store
 /// Applies requests.
 extension Applier {
     /// Applies the request of an entry. An empty entry is the first one of a new leader and has no effect.
-    func applyNormal(_ data: Bytes, index: LogIndex, isAwaited: (UInt64) -> Bool) throws(ApplyError) -> ApplyOutcome {
+    func applyNormal(_ data: Bytes, index: LogIndex, records: (UInt64) -> RecordAllowance) throws(ApplyError)
+        -> ApplyOutcome
+    {
         if data.isEmpty { return ApplyOutcome() }
         switch EntryRequest(data, decoder) {
         case .malformed:
@@ -18,15 +20,15 @@ extension Applier {
                 try applyOld(request, &outcome)
             }
         case .current(let request):
-            return try apply(request, index: index, isAwaited: isAwaited)
+            return try apply(request, index: index, records: records)
         case .deep(let request, let txn):
-            return try apply(request, deepTxn: txn, index: index, isAwaited: isAwaited)
+            return try apply(request, deepTxn: txn, index: index, records: records)
         }
     }
 
     /// - Parameter deepTxn: The transaction to execute instead of the request's, which then serves only the checks.
     private func apply(
-        _ request: InternalRaftRequest, deepTxn: FlatTxn? = nil, index: LogIndex, isAwaited: (UInt64) -> Bool
+        _ request: InternalRaftRequest, deepTxn: FlatTxn? = nil, index: LogIndex, records: (UInt64) -> RecordAllowance
     ) throws(ApplyError) -> ApplyOutcome {
         var outcome = ApplyOutcome(requestID: request.id != 0 ? request.id : request.header?.id ?? 0)
         do throws(MVCCError) {
@@ -37,7 +39,8 @@ extension Applier {
             try check(operation, Credentials(request.header))
             if let deepTxn, case .txn = operation { operation = .txn(try mvcc.chosenOperations(of: deepTxn)) }
             let isWithinQuota = settings.quota.admits(operation, databaseByteCount: settings.quota.byteCount(of: store))
-            let response = try execute(operation, index: index, returnsRecords: isAwaited(outcome.requestID), &outcome)
+            let id = outcome.requestID
+            let response = try execute(operation, index: index, records: records(id), &outcome)
             // The request is executed even if it exceeds the quota, because all members must have the same state. Only
             // the response is an error.
             if !isWithinQuota { reached(.applyOutOfSpace) }
@@ -88,20 +91,20 @@ extension Applier {
     }
 
     private func execute(
-        _ operation: RaftOperation, index: LogIndex, returnsRecords: Bool, _ outcome: inout ApplyOutcome
+        _ operation: RaftOperation, index: LogIndex, records: @autoclosure () -> RecordAllowance,
+        _ outcome: inout ApplyOutcome
     ) throws(MVCCError) -> EncodedResponse {
         switch operation {
         case .range(let request):
-            var cursor = try mvcc.openRange(request)
-            guard returnsRecords else { return EncodedResponse(revision: mvcc.currentRevision, body: []) }
-            while try !mvcc.step(&cursor, budget: .unbounded) {}
-            return cursor.response
+            // Only etcd members propose ranges, so no client waits for one here.
+            _ = try mvcc.openRange(request)
+            return response([])
         case .put(let request):
             return try mvcc.put(request, leases: leases)
         case .deleteRange(let request):
-            return try mvcc.deleteRange(request, leases: leases, returnsRecords: returnsRecords)
+            return try mvcc.deleteRange(request, leases: leases, records: records())
         case .txn(let request):
-            return try mvcc.txn(request, leases: leases, returnsRecords: returnsRecords)
+            return try mvcc.txn(request, leases: leases, records: records())
         case .compaction(let request):
             // A compaction that is rejected because it was already requested must also wait until it is finished.
             defer { if request.physical { outcome.physicalCompaction = mvcc.compactedRevision } }

@@ -63,15 +63,14 @@ package final class Applier {
     /// Ignores an entry whose effects are already in the store. This is safe because the state in memory, including the
     /// members, was read from the store, too.
     ///
-    /// - Parameter isAwaited: Returns whether this member sends the response to the request with an ID. If it does not,
-    ///   the response contains no records, which could be many times as large as the store. The effects and the errors
-    ///   are the same.
-    package func apply(_ entry: RaftEntry, isAwaited: (UInt64) -> Bool) throws(ApplyError) -> ApplyOutcome {
+    /// - Parameter records: Returns the room for records in the response to the request with an ID. They could be many
+    ///   times as large as the store. The effects of the entry do not depend on it.
+    package func apply(_ entry: RaftEntry, records: (UInt64) -> RecordAllowance) throws(ApplyError) -> ApplyOutcome {
         let index = LogIndex(entry.index)
         guard index > store.appliedIndex else { return ApplyOutcome() }
         let outcome =
             switch entry.type {
-            case .normal: try applyNormal(entry.data ?? [], index: index, isAwaited: isAwaited)
+            case .normal: try applyNormal(entry.data ?? [], index: index, records: records)
             case .confChange: applyConfChange(entry.data ?? [])
             case .confChangeV2: applyConfChangeV2(entry.data ?? [])
             default: ApplyOutcome(result: .failure(.malformedEntry("an entry of unknown type")))

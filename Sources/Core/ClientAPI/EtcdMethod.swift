@@ -80,6 +80,9 @@ package enum EtcdMethod: Int, CaseIterable, Sendable {
         }
     }
 
+    /// True if the method is a stream that does not end by itself.
+    package var isEndless: Bool { self == .watch || self == .leaseKeepAlive || self == .observe }
+
     /// Number of calls that the server requests from the gRPC core in advance. It is higher for frequent methods.
     private var outstandingRequests: Int {
         switch self {

@@ -100,7 +100,8 @@ extension EtcdServices {
     private func deleteRange(_ message: RawSpan, _ token: RequestToken) throws(EtcdError) {
         let request = try decode(DeleteRangeRequest.self, message)
         try RequestChecks.check(request)
-        guard try admit(.deleteRange, message, reading: estimatedByteCount(of: request), token) else { return }
+        let byteCount = node.mvcc.estimatedByteCount(of: request)
+        guard try admit(.deleteRange, message, reading: byteCount, token) else { return }
         propose(.deleteRange(request), as: Proposal(.deleteRange, request), token)
     }
 
@@ -237,7 +238,7 @@ extension EtcdServices {
     private func hash(_ message: RawSpan, _ token: RequestToken) throws(EtcdError) {
         _ = try decode(HashRequest.self, message)
         try check(.hash, token)
-        node.reads.hash(token)
+        node.hashes.hash(token)
     }
 
     /// Defragments the store. The response has no header and is sent after the defragmentation.
@@ -250,7 +251,7 @@ extension EtcdServices {
     private func hashKV(_ message: RawSpan, _ token: RequestToken) throws(EtcdError) {
         let request = try decode(HashKVRequest.self, message)
         try check(.hashKV, token)
-        node.reads.hashKV(revision: request.revision, token)
+        node.hashes.hashKV(revision: request.revision, token)
     }
 
     private func moveLeader(_ message: RawSpan, _ token: RequestToken) throws(EtcdError) {

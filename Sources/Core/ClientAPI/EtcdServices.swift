@@ -38,7 +38,7 @@ package final class EtcdServices: CallHandler {
     let decoder = MessageDecoder()
     package let admission: Admission
     let locks: LockManager
-    private let transport: any CallTransport
+    private let transports: Transports
     let responder: Responder
     private let rangeStreams: RangeStreamService
     private let watches: WatchService
@@ -56,20 +56,19 @@ package final class EtcdServices: CallHandler {
     package private(set) var failedWatchStreamCount: UInt64 = 0
     package private(set) var failedRenewalStreamCount: UInt64 = 0
 
-    /// - Parameter certificates: The certificates of the transport's clients; nil if it has none.
+    /// - Parameter post: Schedules a result for `Node.complete`. Called on any thread.
     package init(
-        node: Node, transport: any CallTransport, certificates: (any ClientCertificates)? = nil,
-        settings: EtcdServicesSettings
+        node: Node, transports: Transports, settings: EtcdServicesSettings,
+        post: @escaping @Sendable (JobResult) -> Void
     ) {
         self.node = node
-        self.transport = transport
+        self.transports = transports
         self.settings = settings
         leaders = LeaderMonitor(electionTimeoutNanoseconds: node.settings.electionTimeoutNanoseconds)
         leaderless = LeaderlessRequests(timeoutNanoseconds: node.settings.requestTimeoutNanoseconds)
         admission = Admission(capacity: settings.capacityByteCount, report: settings.reportOverload)
         responder = Responder(
-            node: node, transport: transport, certificates: certificates,
-            acceptsCommonNames: settings.acceptsCommonNames)
+            node: node, transports: transports, acceptsCommonNames: settings.acceptsCommonNames, post: post)
         audit = settings.audit.map { [responder] in
             AuditTrail(output: $0, node: node, responder: responder)
         }
@@ -89,7 +88,7 @@ package final class EtcdServices: CallHandler {
         }
         guard isServed(method, message) else { return fail(call, .notSupportedForLearner) }
         guard countClient(of: call, isStream: false) else { return }
-        journal.begin(call, method, message, now: transport.arrivalNanoseconds)
+        journal.begin(call, method, message, now: transports[call].arrivalNanoseconds)
         if let audit {
             guard audit.acceptsRequests else { return fail(call, AuditTrail.unavailable) }
             audit.begin(call, method, message)
@@ -157,7 +156,7 @@ package final class EtcdServices: CallHandler {
     /// Counts a call by its client's version. If the version is not valid UTF-8, it rejects the call and returns false.
     private func countClient(of call: CallID, isStream: Bool) -> Bool {
         var isValid = true
-        transport.withMetadata(call, "client-api-version") { version in
+        transports[call].withMetadata(call, "client-api-version") { version in
             if let version {
                 isValid = clientVersions.count(version, isStream: isStream)
             } else {
@@ -186,6 +185,9 @@ package final class EtcdServices: CallHandler {
             return
         }
         switch result {
+        // The node has charged its own responses, but not those of the lock manager.
+        case .success(let response) where node.responses.isLarge(byteCount: response.body.count, token):
+            node.responses.respond(token, response)
         case .success(let response):
             if let stats = statsIfSlow(call, response) { settings.reportRequest(stats) }
             release(call, .success(response.revision))
@@ -194,29 +196,29 @@ package final class EtcdServices: CallHandler {
         }
     }
 
-    /// Sends the response to a long range.
-    ///
-    /// - Parameter whenReleased: Called on any thread once the transport no longer uses the body.
-    package func respond(
-        to token: RequestToken, _ response: LargeResponse, whenReleased: @escaping @Sendable () -> Void
-    ) {
+    /// Sends a response that is charged to the budget.
+    package func respond(to token: RequestToken, _ response: LargeResponse) {
         let call = CallID(token)
-        if var stats = statsIfSlow(call, EncodedResponse(revision: response.revision, body: [])) {
-            stats.responseCount = Int(response.keyCount)
-            stats.responseByteCount += response.body.count
+        if var stats = statsIfSlow(call, response.outline) {
+            stats.responseByteCount += response.body.count - response.outline.body.count
             settings.reportRequest(stats)
         }
-        release(call, .success(response.revision))
-        let header = responder.headerBytes(revision: response.revision)
-        unsafe transport.respond(
-            to: call, prefix: header.span.bytes, body: LargeBody(response.body, whenReleased: whenReleased))
+        release(call, .success(response.outline.revision))
+        responder.respond(to: call, response)
+    }
+
+    /// Ends a call whose client does not read, and drops its unsent messages.
+    package func discardResponses(_ token: RequestToken) {
+        let call = CallID(token)
+        if stream(call) != nil { fail(call, .unreadResponses) }
+        transports[call].discard(call)
     }
 
     /// Ends any call with an error.
     func fail(_ call: CallID, _ error: EtcdError) {
         if let stats = statsIfSlow(call, nil) { settings.reportRequest(stats) }
         release(call, .failure(error))
-        transport.fail(call, error)
+        transports[call].fail(call, error)
     }
 
     /// Handles a client that disconnected or cancelled its call. A proposed request is still applied.
@@ -243,11 +245,11 @@ package final class EtcdServices: CallHandler {
     ///
     /// - Parameter response: The response; nil for an error.
     private func statsIfSlow(_ call: CallID, _ response: EncodedResponse?) -> RequestStats? {
-        guard let start = journal.start(call), case let now = transport.clockNanoseconds,
+        guard let start = journal.start(call), case let now = transports.grpc.clockNanoseconds,
             now > start, now - start > settings.reportedRequestNanoseconds
         else { return nil }
         return journal.stats(
-            call, peer: transport.peer(call) ?? "", nanoseconds: now - start, response: response?.body,
+            call, peer: transports[call].peer(call) ?? "", nanoseconds: now - start, response: response?.body,
             headerByteCount: response.map { responder.headerBytes(revision: $0.revision).count } ?? 0)
     }
 
@@ -287,10 +289,10 @@ package final class EtcdServices: CallHandler {
             earlyMessages.nextDeadline(appliedIndex: node.appliedIndex))
     }
 
-    /// Ends all streams and pending lock requests, because the member is shutting down. Their clients reconnect to
+    /// Ends the endless streams and the pending lock requests, because the member is shutting down. Their clients reconnect to
     /// other members.
     package func endStreams() {
-        for call in transport.openCalls where stream(call) != nil { fail(call, .stopped) }
+        for call in transports.openCalls where method(of: call)?.isEndless == true { fail(call, .stopped) }
         locks.endAll(.stopped)
         executeLockEffects()
     }
@@ -370,7 +372,8 @@ package final class EtcdServices: CallHandler {
 
     /// Sends the next message of a stream, if there is one and the transport accepts it.
     private func send(on call: CallID) {
-        guard let stream = stream(call), transport.canSend(call) else { return }
+        guard let stream = stream(call), transports[call].canSend(call) else { return }
+        if stream.waitsForBudget, !node.responses.admitMessage(on: RequestToken(call)) { return }
         switch stream.sendNext(call) {
         case .open: updateReads(call, stream)
         case .complete: finish(call)
@@ -382,16 +385,16 @@ package final class EtcdServices: CallHandler {
     private func updateReads(_ call: CallID, _ stream: any StreamService) {
         guard method(of: call)?.kind == .bidirectional else { return }
         if stream.acceptsMessage(call), !earlyMessages.contains(call) {
-            transport.resumeReads(call)
+            transports[call].resumeReads(call)
         } else {
-            transport.pauseReads(call)
+            transports[call].pauseReads(call)
         }
     }
 
     /// Ends a stream successfully after its last message.
     private func finish(_ call: CallID) {
         release(call, .success(node.mvcc.currentRevision))
-        transport.finish(call)
+        transports[call].finish(call)
     }
 
     /// Rejects a stream that this member cannot serve, and returns false. Monitors the leader for streams that require
@@ -412,7 +415,7 @@ package final class EtcdServices: CallHandler {
 
     /// Returns the method of a call, or nil if the call has ended.
     private func method(of call: CallID) -> EtcdMethod? {
-        transport.method(of: call).flatMap { EtcdMethod(rawValue: $0.rawValue) }
+        transports[call].method(of: call).flatMap { EtcdMethod(rawValue: $0.rawValue) }
     }
 
     /// Returns the service of a stream, or nil if the call is not a stream or has ended.
@@ -425,20 +428,6 @@ package final class EtcdServices: CallHandler {
         case .observe: return observations
         default: return nil
         }
-    }
-}
-
-extension RequestToken {
-    init(_ call: CallID) {
-        self.init(rawValue: UInt64(call.index) << 32 | UInt64(call.generation))
-    }
-}
-
-extension CallID {
-    init(_ token: RequestToken) {
-        self.init(
-            index: UInt32(truncatingIfNeeded: token.rawValue >> 32),
-            generation: UInt32(truncatingIfNeeded: token.rawValue))
     }
 }
 

@@ -7,9 +7,9 @@ internal import Primitives
 /// Sends the node's responses with etcd's response header.
 final class Responder {
     private let node: Node
-    let transport: any CallTransport
+    private let transports: Transports
     private var header: ResponseHeaderWriter
-    private let certificates: (any ClientCertificates)?
+    private let post: @Sendable (JobResult) -> Void
     /// Whether the common name in a client's certificate identifies its user.
     private let acceptsCommonNames: Bool
     /// The calls whose signed token is invalid. Otherwise, each message of a stranger's stream would cost a
@@ -20,27 +20,47 @@ final class Responder {
     private static let maxSimpleTokenByteCount = 128
 
     init(
-        node: Node, transport: any CallTransport, certificates: (any ClientCertificates)?, acceptsCommonNames: Bool
+        node: Node, transports: Transports, acceptsCommonNames: Bool, post: @escaping @Sendable (JobResult) -> Void
     ) {
         self.node = node
-        self.certificates = certificates
+        self.transports = transports
         self.acceptsCommonNames = acceptsCommonNames
-        self.transport = transport
+        self.post = post
         header = ResponseHeaderWriter(clusterID: node.clusterID, memberID: node.memberID)
     }
+
+    func transport(of call: CallID) -> any CallTransport { transports[call] }
 
     /// Sends the response to a unary call.
     func respond(to call: CallID, _ response: EncodedResponse) {
         header.write(revision: response.revision, term: node.term)
         let prefix = response.hasHeader ? header.bytes : []
-        unsafe transport.respond(to: call, prefix: prefix.span.bytes, body: response.body)
+        unsafe transports[call].respond(to: call, prefix: prefix.span.bytes, body: response.body)
     }
 
-    /// Sends a message on a stream.
+    func respond(to call: CallID, _ response: LargeResponse) {
+        let prefix = response.outline.hasHeader ? headerBytes(revision: response.outline.revision) : []
+        unsafe transports[call].respond(
+            to: call, prefix: prefix.span.bytes, body: largeBody(response.body, response.charge))
+    }
+
+    /// Sends a message with a header on a stream.
     func send(_ call: CallID, revision: Int64, body: Bytes) {
-        header.write(revision: revision, term: node.term)
-        let prefix = header.bytes
-        unsafe transport.send(call, prefix: prefix.span.bytes, body: body)
+        send(call, prefix: headerBytes(revision: revision), body: body)
+    }
+
+    /// Sends a message on a stream, and charges it to the budget if it is large.
+    func send(_ call: CallID, prefix: Bytes, body: Bytes) {
+        let stream = RequestToken(call)
+        guard node.responses.isLarge(byteCount: body.count, stream) else {
+            return unsafe transports[call].send(call, prefix: prefix.span.bytes, body: body)
+        }
+        let charge = node.responses.chargeMessage(byteCount: body.count, on: stream)
+        unsafe transports[call].send(call, prefix: prefix.span.bytes, body: largeBody(SplicedBytes(body), charge))
+    }
+
+    private func largeBody(_ bytes: SplicedBytes, _ id: ResponseBudget.ChargeID) -> LargeBody {
+        LargeBody(bytes, charge: ResponseCharge { [post] in post(.charge(id, $0)) })
     }
 
     /// Returns the encoded header of a response.
@@ -71,12 +91,12 @@ final class Responder {
     /// etcd's JSON gateway forwards requests with its own certificate, whose name must not become the user of all its
     /// clients (CVE-2018-16886; etcd v3.6 `server/auth/store.go`, `AuthInfoFromTLS`).
     private func commonName(of call: CallID) -> Bytes? {
-        guard acceptsCommonNames, transport.metadata(call, "grpcgateway-accept") == nil else { return nil }
+        guard acceptsCommonNames, transports[call].metadata(call, "grpcgateway-accept") == nil else { return nil }
         return certificateName(of: call)
     }
 
     /// Returns the common name in the certificate of a call's client, as `ClientCertificates` does.
-    func certificateName(of call: CallID) -> Bytes? { certificates?.commonName(call) }
+    func certificateName(of call: CallID) -> Bytes? { transports.commonName(call) }
 
     /// Returns the next log entry that may create a call's token, if this member has not applied it yet; otherwise nil.
     func missingEntry(of call: CallID) -> LogIndex? {
@@ -95,7 +115,7 @@ final class Responder {
         let maxByteCount = node.settings.tokenSigner == nil ? Self.maxSimpleTokenByteCount : .max
         func value(of key: StaticString) -> Bytes? {
             var copy: Bytes?
-            transport.withMetadata(call, key) { value in
+            transports[call].withMetadata(call, key) { value in
                 if let value { copy = value.byteCount <= maxByteCount ? Bytes(copying: value) : [] }
             }
             return copy
@@ -108,7 +128,7 @@ final class Responder {
     /// Returns true if the client's metadata requires that the member has a leader (etcd v3.6
     /// `server/etcdserver/api/v3rpc/interceptor.go`).
     func requiresLeader(_ call: CallID) -> Bool {
-        transport.hasMetadata(call, "hasleader", value: "true")
+        transports[call].hasMetadata(call, "hasleader", value: "true")
     }
 }
 

@@ -86,6 +86,6 @@ final class SnapshotService: StreamService {
         if remaining != 0 { prefix.field(2, varint: UInt64(remaining)) }
         if !version.isEmpty { prefix.field(4, bytes: version) }
         prefix.field(3, contentByteCount: blob.count)
-        unsafe responder.transport.send(call, prefix: prefix.bytes.span.bytes, body: blob)
+        responder.send(call, prefix: prefix.bytes, body: blob)
     }
 }

@@ -10,6 +10,8 @@ internal import Primitives
 protocol StreamService: AnyObject {
     /// Whether a stream ends after the client's last message. By default, it continues.
     var endsWithRequests: Bool { get }
+    /// Whether `sendNext` can need new memory, and therefore waits for `ResponseBudget`. By default, it does.
+    var waitsForBudget: Bool { get }
     /// Called when a client opens a stream.
     func opened(_ call: CallID)
     /// Returns whether the client's next message may be read. By default, it may.
@@ -33,6 +35,7 @@ enum StreamState {
 
 extension StreamService {
     var endsWithRequests: Bool { false }
+    var waitsForBudget: Bool { true }
     func opened(_ call: CallID) {}
     func acceptsMessage(_ call: CallID) -> Bool { true }
 
@@ -121,10 +124,13 @@ final class LeaseKeepAliveService: StreamService {
         node.leases.keepAlive(LeaseID(request.id), RequestToken(call))
     }
 
-    func acceptsMessage(_ call: CallID) -> Bool { !renewing.contains(call) && responder.transport.canSend(call) }
+    func acceptsMessage(_ call: CallID) -> Bool {
+        !renewing.contains(call) && responder.transport(of: call).canSend(call)
+    }
 
     /// The last response was already sent, because reads are paused until then.
     var endsWithRequests: Bool { true }
+    var waitsForBudget: Bool { false }
 
     func responseReceived(_ call: CallID, _ result: Result<EncodedResponse, EtcdError>) throws(EtcdError) {
         renewing.remove(call)
@@ -156,6 +162,9 @@ final class RangeStreamService: StreamService {
         node.rangeStreams.open(request, from: responder.sender(of: call), RequestToken(call))
     }
 
+    /// A chunk is charged while it is read.
+    var waitsForBudget: Bool { false }
+
     func sendNext(_ call: CallID) -> StreamState {
         guard let (chunk, isLast) = node.rangeStreams.nextChunk(RequestToken(call)) else { return .open }
         // Only the last message has a header. Field 1 is the `RangeResponse`.
@@ -163,7 +172,7 @@ final class RangeStreamService: StreamService {
         var prefix = ProtoWriter(byteCount: header.count + 11)
         prefix.field(1, contentByteCount: header.count + chunk.body.count)
         prefix.raw(header)
-        unsafe responder.transport.send(call, prefix: prefix.bytes.span.bytes, body: chunk.body)
+        responder.send(call, prefix: prefix.bytes, body: chunk.body)
         return isLast ? .complete : .open
     }
 

@@ -1,5 +1,5 @@
 package import EtcdMessages
-internal import Primitives
+package import Primitives
 
 /// Sizes and write rates of prefixes, from a snapshot of the index. It reads no records, and can be used on any thread.
 package struct KeyStatistics: Sendable {
@@ -122,5 +122,17 @@ extension MVCCStore {
             return byteCount + sortedByteCount
         }
         return byteCount / count * Int(request.limit) + sortedByteCount
+    }
+
+    /// Estimates the bytes of the records that a deletion removes, as for a range.
+    package func estimatedByteCount(of request: DeleteRangeRequest) -> Int {
+        estimatedByteCount(from: request.key, to: request.rangeEnd)
+    }
+
+    package func estimatedByteCount(from key: Bytes, to rangeEnd: Bytes) -> Int {
+        var range = RangeRequest()
+        range.key = key
+        range.rangeEnd = rangeEnd
+        return estimatedByteCount(of: range)
     }
 }

@@ -34,11 +34,13 @@ extension MVCCStore {
         return try advance(&cursor, budget: budget)
     }
 
-    /// Executes a complete range read within a transaction.
-    func range(_ request: RangeRequest, current: Int64) throws(MVCCError) -> EncodedResponse {
+    /// Executes a complete range read within a transaction, and returns the body of its response.
+    func range(_ request: RangeRequest, current: Int64, _ records: inout RecordAllowance) throws(MVCCError) -> Bytes {
+        guard case .bytes(let byteCount) = records else { return [] }
         var cursor = try openRange(request, current: current)
-        while !(try step(&cursor, budget: .unbounded)) {}
-        return cursor.response
+        let isDone = try step(&cursor, budget: RangeBudget(byteCount: byteCount, keyCount: .max))
+        if !isDone { records = .exceeded }
+        return records.spend(cursor.bodyByteCount) ? cursor.response.body : []
     }
 
     /// Continues a range on a snapshot of the records and the index. Release the result with `release`.

@@ -10,10 +10,11 @@ internal import Primitives
 extension MVCCStore {
     /// Executes a transaction.
     ///
-    /// - Parameter returnsRecords: False to skip the ranges, and to omit the previous records from the response. The
-    ///   ranges are still checked.
-    /// - Throws: The errors of `put`, `FutureRev` or `Compacted`. Nothing is written in these cases.
-    package func txn(_ request: TxnRequest, leases: some LeaseAttachments, returnsRecords: Bool = true)
+    /// - Parameter records: The limit for the ranges and the previous records in the response. Ranges that are skipped
+    ///   are still checked.
+    /// - Throws: The errors of `put`, `FutureRev` or `Compacted`, without writing anything; `responseOmitted` after all
+    ///   writes.
+    package func txn(_ request: TxnRequest, leases: some LeaseAttachments, records: RecordAllowance = .bytes(.max))
         throws(MVCCError) -> EncodedResponse
     {
         let start = counts.beginTransaction()
@@ -27,9 +28,9 @@ extension MVCCStore {
             var scratch = index
             try simulate(request, path, on: &scratch)
         }
-        var transaction = WriteTransaction(beginRevision: currentRevision, returnsRecords: returnsRecords)
+        var transaction = WriteTransaction(beginRevision: currentRevision, records: records)
         let body = try execute(request, path, in: &transaction, leases: leases)
-        return end(transaction, body: body)
+        return try end(transaction, body: body)
     }
 
     /// Checks a transaction without executing it, if it may have an error that etcd handles incorrectly. Before 3.7, a
@@ -57,6 +58,23 @@ extension MVCCStore {
             }
         }
         return request.success.contains(where: isDisputed) || request.failure.contains(where: isDisputed)
+    }
+
+    /// Estimates the bytes of the records that a transaction would return now. Single keys, and ranges whose size the
+    /// index does not know, count as empty.
+    package func estimatedRecordByteCount(of request: TxnRequest) throws(MVCCError) -> Int {
+        let countsBefore = counts
+        defer { counts = countsBefore }
+        var byteCount = 0
+        try visitOperations(request, try decide(request)) { operation in
+            switch operation {
+            case .range(let range) where range.revision == 0 && !range.keysOnly && !range.hasFilter:
+                byteCount += estimatedByteCount(of: range)
+            case .deleteRange(let deletion) where deletion.prevKv: byteCount += estimatedByteCount(of: deletion)
+            default: break
+            }
+        }
+        return byteCount
     }
 
     // MARK: Compares
@@ -190,9 +208,8 @@ extension MVCCStore {
             switch operation.request {
             case .range(let range):
                 // `checkWithinTxn` has found every error of a range.
-                guard transaction.returnsRecords else { continue }
-                let response = try self.range(range, current: transaction.currentRevision)
-                Self.appendResponse(1, revision: response.revision, body: response.body, to: &body)
+                let response = try self.range(range, current: transaction.currentRevision, &transaction.records)
+                Self.appendResponse(1, revision: transaction.currentRevision, body: response, to: &body)
             case .put(let put):
                 let response = try self.put(put, in: &transaction, leases: leases)
                 Self.appendResponse(2, revision: transaction.currentRevision, body: response, to: &body)
@@ -219,17 +236,22 @@ extension MVCCStore {
     /// revision; the header of a nested transaction is present but empty.
     ///
     /// - Parameter kind: The field number of the response in `ResponseOp`.
-    static func appendResponse(_ kind: UInt8, revision: Int64, body content: Bytes, to body: inout Bytes) {
+    private static func appendResponse(_ kind: UInt8, revision: Int64, body content: Bytes, to body: inout Bytes) {
+        beginResponse(kind, revision: revision, byteCount: content.count, in: &body)
+        body.append(contentsOf: content)
+    }
+
+    /// Appends a `ResponseOp` up to the end of the inner header. The caller appends `byteCount` further bytes.
+    static func beginResponse(_ kind: UInt8, revision: Int64, byteCount: Int, in body: inout Bytes) {
         var header: Bytes = []
         if revision != 0 { header.appendField(3, varint: UInt64(bitPattern: revision)) }
         var front: Bytes = []
         front.appendField(1, content: header)
         var response: Bytes = []
-        response.appendField(kind, contentByteCount: front.count + content.count)
-        body.appendField(3, contentByteCount: response.count + front.count + content.count)
+        response.appendField(kind, contentByteCount: front.count + byteCount)
+        body.appendField(3, contentByteCount: response.count + front.count + byteCount)
         body.append(contentsOf: response)
         body.append(contentsOf: front)
-        body.append(contentsOf: content)
     }
 }
 
@@ -243,9 +265,26 @@ struct TxnPath {
 extension TxnRequest {
     /// Returns the operations of the chosen branch.
     func operations(succeeded: Bool) -> [RequestOp] { succeeded ? success : failure }
+
+    /// True if any operation can return more than one record.
+    package var listsRecords: Bool {
+        func lists(_ operation: RequestOp) -> Bool {
+            switch operation.request {
+            case .range(let range): !range.rangeEnd.isEmpty
+            case .deleteRange(let deletion): deletion.prevKv && !deletion.rangeEnd.isEmpty
+            case .txn(let nested): nested.listsRecords
+            case .put, nil: false
+            }
+        }
+        return success.contains(where: lists) || failure.contains(where: lists)
+    }
 }
 
 extension RangeRequest {
+    var hasFilter: Bool {
+        minModRevision != 0 || maxModRevision != 0 || minCreateRevision != 0 || maxCreateRevision != 0
+    }
+
     /// Checks the revision of a range within a transaction. Unlike a standalone range, it is rejected if its revision
     /// is negative and below the compacted one.
     func checkWithinTxn(current: Int64, compacted: Int64) throws(MVCCError) {

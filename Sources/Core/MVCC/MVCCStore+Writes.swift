@@ -17,20 +17,21 @@ extension MVCCStore {
         // `checkPresence` already counted the lookup of the previous value as a range.
         let isLookupCounted = request.ignoreValue || request.ignoreLease
         let body = try put(request, in: &transaction, leases: leases, isLookupCounted: isLookupCounted)
-        return end(transaction, body: body)
+        return try end(transaction, body: body)
     }
 
     /// Deletes the keys of a range. If the range has no live key, the revision does not change.
     ///
-    /// - Parameter returnsRecords: False to omit the previous records from the response.
+    /// - Parameter records: The limit for the previous records in the response.
+    /// - Throws: `responseOmitted`, after the keys were deleted.
     package func deleteRange(
-        _ request: DeleteRangeRequest, leases: some LeaseAttachments, returnsRecords: Bool = true
+        _ request: DeleteRangeRequest, leases: some LeaseAttachments, records: RecordAllowance = .bytes(.max)
     ) throws(MVCCError) -> EncodedResponse {
         let start = counts.beginTransaction()
         defer { counts.endTransaction(begunAt: start) }
-        var transaction = WriteTransaction(beginRevision: currentRevision, returnsRecords: returnsRecords)
+        var transaction = WriteTransaction(beginRevision: currentRevision, records: records)
         let body = try deleteRange(request, in: &transaction, leases: leases)
-        return end(transaction, body: body)
+        return try end(transaction, body: body)
     }
 
     /// Deletes the keys of an expired or revoked lease, all at one revision. If no key is live, the revision does not
@@ -48,14 +49,18 @@ extension MVCCStore {
             try delete(key, entry.newest, record: nil, in: &transaction, leases: leases)
         }
         let count = Int64(transaction.changes.count)
-        _ = end(transaction, body: [])
+        _ = try end(transaction, body: [])
         return count
     }
 
     /// Completes a transaction. If it changed anything, its revision becomes the current one.
-    func end(_ transaction: WriteTransaction, body: Bytes) -> EncodedResponse {
+    func end(_ transaction: WriteTransaction, body: Bytes) throws(MVCCError) -> EncodedResponse {
         currentRevision = transaction.currentRevision
         lastChanges = transaction.changes
+        if case .exceeded = transaction.records {
+            reached(.responseOmitted)
+            throw .etcd(.responseOmitted)
+        }
         return EncodedResponse(revision: currentRevision, body: body)
     }
 
@@ -126,7 +131,9 @@ extension MVCCStore {
             if stored.lease != 0 { leases.attach(key: request.key, to: LeaseID(stored.lease)) }
         }
         var body: Bytes = []
-        if request.prevKv, transaction.returnsRecords, previous != nil { body.appendField(2, content: previousRecord) }
+        if request.prevKv, previous != nil, transaction.records.spend(previousRecord.count) {
+            body.appendField(2, content: previousRecord)
+        }
         return body
     }
 
@@ -150,9 +157,9 @@ extension MVCCStore {
         if !deletedKeys.isEmpty { body.appendField(2, varint: UInt64(deletedKeys.count)) }
         for (key, change) in deletedKeys {
             var previous: Bytes?
-            if request.prevKv, transaction.returnsRecords {
+            if request.prevKv, case .bytes = transaction.records {
                 let stored = try record(change)
-                body.appendField(3, content: stored)
+                if transaction.records.spend(stored.count) { body.appendField(3, content: stored) }
                 previous = stored
             }
             try delete(key, change, record: previous, in: &transaction, leases: leases)
@@ -206,12 +213,29 @@ extension MVCCStore {
     }
 }
 
+/// The room in the response to a write for the records of ranges and the previous records of changed keys. It does not
+/// affect the changes.
+package enum RecordAllowance: Sendable {
+    /// No client waits for the response at this member.
+    case unwanted
+    /// The remaining number of bytes.
+    case bytes(Int)
+    /// The response is incomplete, and an error replaces it.
+    case exceeded
+
+    /// Returns whether records with this number of bytes belong in the response, and counts them.
+    mutating func spend(_ byteCount: Int) -> Bool {
+        guard case .bytes(let remaining) = self else { return false }
+        self = byteCount <= remaining ? .bytes(remaining - byteCount) : .exceeded
+        return byteCount <= remaining
+    }
+}
+
 /// A write transaction in progress. All its changes have the next main revision; their sub revisions start at 0.
 struct WriteTransaction {
     /// The store's revision when the transaction started.
     let beginRevision: Int64
-    /// Whether responses contain the records of ranges and the previous records of changed keys.
-    var returnsRecords = true
+    var records = RecordAllowance.bytes(.max)
     var changes: [RecordChange] = []
 
     /// The main revision of the changes.

@@ -12,13 +12,7 @@ package final class PinnedRange: RangeSource, @unchecked Sendable {
     /// The view that must be released to the store afterwards.
     package let records: RecordReader
     let settings: MVCCSettings
-    /// Minimum length in bytes of a record that is lent to the response, which is then valid only until `records` is
-    /// released.
-    package var lendingByteCount = Int.max
-    /// Sum of some lent bytes, which keeps the compiler from removing the accesses.
-    package private(set) var touchedSum: UInt8 = 0
-
-    private static let pageByteCount = 4096
+    package var lender = RecordLender()
 
     init(_ cursor: consuming RangeCursor, index: KeyIndex, records: RecordReader, settings: MVCCSettings) {
         self.cursor = cursor
@@ -37,8 +31,21 @@ package final class PinnedRange: RangeSource, @unchecked Sendable {
         try records.withRecord(key: bucketKey, visit)
     }
 
-    func lend(_ record: RawSpan, to cursor: inout RangeCursor) -> Bool {
-        guard record.byteCount >= lendingByteCount, !cursor.request.keysOnly else { return false }
+    func lend(_ record: RawSpan, to cursor: inout RangeCursor) -> Bool { lender.lend(record, to: &cursor) }
+}
+
+/// Lends the long records of a pinned view to a response, which is then valid only until the view is released.
+package struct RecordLender {
+    private static let pageByteCount = 4096
+
+    /// Minimum length in bytes of a lent record.
+    package var minByteCount = Int.max
+    /// Sum of some lent bytes, which keeps the compiler from removing the accesses.
+    package private(set) var touchedSum: UInt8 = 0
+
+    /// Returns false if the record must be copied.
+    mutating func lend(_ record: RawSpan, to cursor: inout RangeCursor) -> Bool {
+        guard record.byteCount >= minByteCount, !cursor.request.keysOnly else { return false }
         unsafe record.withUnsafeBytes { bytes in
             // Accesses each page, so that this thread waits for the disk instead of the thread that sends the response.
             for offset in stride(from: bytes.count - 1, through: 0, by: -Self.pageByteCount) {

@@ -49,9 +49,7 @@ package struct RangeCursor: ~Copyable, Sendable {
         upper = range.upper
         position = range.lower
         order = request.countOnly ? nil : RangeOrder(request)
-        hasFilter =
-            request.minModRevision != 0 || request.maxModRevision != 0
-            || request.minCreateRevision != 0 || request.maxCreateRevision != 0
+        hasFilter = request.hasFilter
         phase = order == nil ? .streaming : .gathering
     }
 
@@ -160,6 +158,13 @@ package struct RangeCursor: ~Copyable, Sendable {
     package var response: EncodedResponse {
         assertAlways(isDone, "only a completed range has a response")
         return EncodedResponse(revision: headerRevision, body: body.joined())
+    }
+
+    /// The response of a completed range with only its count.
+    package var outline: EncodedResponse {
+        var numbers = Bytes()
+        numbers.appendField(4, varint: UInt64(bitPattern: keyCount))
+        return EncodedResponse(revision: headerRevision, body: numbers)
     }
 
     package var isDone: Bool {

@@ -1,6 +1,6 @@
 package import EtcdMessages
-internal import Primitives
-internal import Store
+package import Primitives
+package import Store
 
 /// A read-only transaction in progress. It advances in slices like a range, but all slices must see the same state: the
 /// first one reads the store, and the others a `PinnedTxn`.
@@ -22,13 +22,42 @@ package struct TxnCursor: ~Copyable, Sendable {
     fileprivate var compare: CompareCursor?
     fileprivate var range: RangeCursor?
     /// The encoded `TxnResponse` with the complete ranges, without its header.
-    fileprivate var body: Bytes = []
+    package fileprivate(set) var body = SplicedBytes()
+    private var succeeded = false
     /// Number of complete compares and ranges of both phases.
     fileprivate var lookupCount: UInt64 = 0
 
     /// The response; nil if the transaction is not complete.
-    package var response: EncodedResponse? {
-        if case .done = phase { EncodedResponse(revision: revision, body: body) } else { nil }
+    package var response: EncodedResponse? { isDone ? EncodedResponse(revision: revision, body: body.joined()) : nil }
+
+    /// The response without its ranges.
+    package var outline: EncodedResponse {
+        EncodedResponse(revision: revision, body: MVCCStore.beginTxnBody(succeeded: succeeded))
+    }
+
+    package var isDone: Bool {
+        if case .done = phase { true } else { false }
+    }
+
+    /// Length in bytes of the response so far.
+    package var bodyByteCount: Int {
+        switch range {
+        case .some(let range): body.count + range.bodyByteCount
+        case .none: body.count
+        }
+    }
+    /// Memory in bytes of the response so far, and of the keys that are collected for sorting.
+    package var memoryByteCount: Int {
+        switch range {
+        case .some(let range): body.memoryByteCount + range.memoryByteCount
+        case .none: body.memoryByteCount
+        }
+    }
+
+    fileprivate init(request: TxnRequest, revision: Int64, compactedRevision: Int64) {
+        self.request = request
+        self.revision = revision
+        self.compactedRevision = compactedRevision
     }
 
     /// Checks the ranges of a branch, and continues with the first one.
@@ -38,7 +67,8 @@ package struct TxnCursor: ~Copyable, Sendable {
             try range.checkWithinTxn(current: revision, compacted: compactedRevision)
             ranges.append(range)
         }
-        body = MVCCStore.beginTxnBody(succeeded: succeeded)
+        self.succeeded = succeeded
+        body.copied = MVCCStore.beginTxnBody(succeeded: succeeded)
         completedCount = 0
         phase = ranges.isEmpty ? .done : .reading(ranges)
     }
@@ -59,7 +89,9 @@ package final class PinnedTxn: RangeSource, @unchecked Sendable {
     package private(set) var cursor: TxnCursor
     let index: KeyIndex
     let settings: MVCCSettings
-    fileprivate let records: RecordReader
+    /// The view that must be released to the store afterwards.
+    package let records: RecordReader
+    package var lender = RecordLender()
 
     fileprivate init(_ cursor: consuming TxnCursor, index: KeyIndex, records: RecordReader, settings: MVCCSettings) {
         self.cursor = cursor
@@ -71,13 +103,16 @@ package final class PinnedTxn: RangeSource, @unchecked Sendable {
     /// Executes one slice. Returns true if the transaction is complete.
     ///
     /// - Throws: `FutureRev` or `Compacted`.
-    package func step(budget: RangeBudget) throws(MVCCError) -> Bool { try advance(&cursor, budget: budget) }
+    package func step(budget: RangeBudget) throws(MVCCError) -> Bool {
+        cursor.range?.reserveRemainingBytes()
+        return try advance(&cursor, budget: budget)
+    }
 
     func withValue<Result>(bucketKey: Bytes, _ visit: (RawSpan) -> Result) throws(StoreError) -> Result? {
         try records.withRecord(key: bucketKey, visit)
     }
 
-    func lend(_ record: RawSpan, to cursor: inout RangeCursor) -> Bool { false }
+    func lend(_ record: RawSpan, to cursor: inout RangeCursor) -> Bool { lender.lend(record, to: &cursor) }
 }
 
 /// Transactions that contain only ranges (etcd v3.6 `server/etcdserver/txn/txn.go`).
@@ -111,7 +146,8 @@ extension MVCCStore {
         store.release(txn.records)
     }
 
-    private func count(_ cursor: borrowing TxnCursor) {
+    /// Adds a transaction to the metrics. `release` does this, too.
+    package func count(_ cursor: borrowing TxnCursor) {
         let start = counts.beginTransaction()
         counts.rangeCount &+= cursor.lookupCount
         counts.endTransaction(begunAt: start)
@@ -128,7 +164,7 @@ extension RangeSource {
             case .reading(let ranges): try read(ranges, &cursor, &budget)
             case .done: break
             }
-            if case .done = cursor.phase { return true }
+            if cursor.isDone { return true }
         } while cursor.compare == nil && cursor.range == nil && !budget.isSpent(bodyByteCount: 0)
         return false
     }
@@ -156,9 +192,9 @@ extension RangeSource {
             cursor.range = consume range
             return
         }
-        let response = range.response
-        MVCCStore.appendResponse(1, revision: response.revision, body: response.body, to: &cursor.body)
-        budget.spend(byteCount: response.body.count)
+        MVCCStore.beginResponse(1, revision: revision, byteCount: range.body.count, in: &cursor.body.copied)
+        cursor.body.append(range.body)
+        budget.spend(byteCount: range.body.count)
         cursor.completeLookup(&budget)
         if cursor.completedCount == ranges.count { cursor.phase = .done }
     }

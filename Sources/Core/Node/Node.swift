@@ -31,6 +31,7 @@ package final class Node {
     package let reads: Reads
     package let longRanges: LongRanges
     package let rangeStreams: RangeStreams
+    package let hashes: Hashes
     package let statistics: Statistics
     package let watches: Watches
     package let leases: LeaseKeeper
@@ -84,6 +85,7 @@ package final class Node {
         reads = Reads(state, leadership: leadership, longRanges: longRanges, txns: readOnlyTxns)
         clientProposals = ClientProposals(state, proposals: proposals, reads: reads)
         rangeStreams = RangeStreams(state, reads: reads)
+        hashes = Hashes(state)
         statistics = Statistics(state)
         watches = Watches(state)
         leaseLists = LeaseLists(state)
@@ -112,10 +114,11 @@ package final class Node {
             // Writes the proposals to the log, and applies committed entries.
             replication,
             // Work that depends on applied entries.
-            compactions, reads, longRanges, readOnlyTxns, rangeStreams, clientSnapshots, peerSnapshots, backups,
+            compactions, reads, state.responses, longRanges, readOnlyTxns, rangeStreams, clientSnapshots, peerSnapshots,
+            backups,
             backend, defragmentation,
             snapshotRecords, snapshotInstaller, versions, publication, members, watches, users, indexCheckpoints,
-            statistics, leaseLists,
+            statistics, leaseLists, hashes,
         ]
         components = all.compactMap(\.self)
     }
@@ -134,6 +137,7 @@ package final class Node {
     package var applier: Applier { state.applier }
     package var store: Store { state.store }
     package var mvcc: MVCCStore { state.mvcc }
+    package var responses: ResponseBudget { state.responses }
     package var hasLeader: Bool { state.hasLeader }
     package var isLearner: Bool { state.isLearner }
     /// Time of the last `tick`, in nanoseconds of the monotonic clock.
@@ -198,7 +202,7 @@ package final class Node {
             snapshotRecords.writeIfNeeded()
             replaceStoreIfPossible()
         case .rangeRead(let job, let error): longRanges.read(job, error)
-        case .responseReleased(let token): longRanges.released(token)
+        case .charge(let id, let event): responses.handle(event, id)
         case .rangeChunkRead(let job, let error): rangeStreams.read(job, error)
         case .txnRead(let job, let error): readOnlyTxns.read(job, error)
         case .historyRead(let job, let result): watches.read(job, result)
@@ -206,11 +210,14 @@ package final class Node {
         case .prefixesRead(let token, let response): statistics.computed(token, response)
         case .leaseListSorted(let token, let response): leaseLists.sorted(token, response)
         case .hashed(let job, let result, _):
-            reads.hashed(job)
+            switch job.kind {
+            case .keys(let job): mvcc.release(job)
+            case .backend(let job): mvcc.release(job)
+            }
             if job.token == CorruptionChecks.token {
                 corruptionChecks.hashed(result)
             } else {
-                state.respond(job.token, result)
+                hashes.hashed(job.token, result)
             }
         case .snapshotRead(let token, let result): clientSnapshots.read(token, result)
         case .passwordHashed(let number, let outcome): users.completed(number, outcome)

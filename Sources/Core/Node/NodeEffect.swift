@@ -33,8 +33,10 @@ package enum NodeEffect {
     indirect case peerRequest(PeerRequest)
     /// Respond to a request.
     case respond(RequestToken, Result<EncodedResponse, EtcdError>)
-    /// Respond to a long range of a client. Result, once the body is no longer used: `JobResult.responseReleased`.
+    /// Respond to a client's call. Result, once the body is no longer used: `JobResult.charge`.
     indirect case respondLarge(RequestToken, LargeResponse)
+    /// End a call whose client does not read, and drop its unsent messages.
+    case discardResponses(RequestToken)
     /// A stream has a message. Take messages (`Watches.nextMessage`, `RangeStreams.nextChunk`) until there is none. The
     /// effect is not repeated before that.
     case streamReady(RequestToken)
@@ -49,14 +51,4 @@ package enum NodeEffect {
     /// End the process and log the error. The member executes no further events and sends no responses (ordering rule
     /// 5).
     indirect case stop(NodeError)
-}
-
-/// The response to a long range.
-package struct LargeResponse {
-    /// The revision for the response header.
-    package let revision: Int64
-    /// The encoded fields after the header.
-    package let body: SplicedBytes
-    /// The value of the field `count`.
-    package let keyCount: Int64
 }

@@ -66,10 +66,7 @@ package struct NodeSettings: Sendable {
     package var compactionPauseNanoseconds: UInt64 = 10_000_000
     /// The part of a range that the loop thread reads. Another thread reads the rest.
     package var rangeSlice = RangeBudget.slice
-    /// Memory in bytes for the responses to long ranges, above which further ones wait.
-    package var responseByteCount = 256 << 20
-    /// Minimum length in bytes of a record that a long range sends without copying it.
-    package var lendingByteCount = 2048
+    package var responses = ResponseSettings()
     /// Number of records of a compaction that the loop thread reads, in about 0.3 ms. Another thread reads the rest.
     package var compactionSliceCount = 100
     /// Number of keys and revisions from which on the key index is saved. A smaller index is rebuilt in milliseconds.

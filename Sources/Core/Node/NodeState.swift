@@ -20,6 +20,7 @@ package final class NodeState {
     /// The store and its in-memory state. A snapshot from the leader replaces them (`SnapshotInstaller`).
     package internal(set) var applier: Applier
     package let measurements = NodeMeasurements()
+    private(set) lazy var responses = ResponseBudget(self)
     var requestIDs: RequestIDGenerator
     /// Time of the last `Node.tick`, in nanoseconds of the monotonic clock. Never decreases.
     package internal(set) var now: UInt64
@@ -87,6 +88,9 @@ package final class NodeState {
     }
 
     func respond(_ token: RequestToken, _ result: Result<EncodedResponse, EtcdError>) {
+        if case .success(let response) = result, responses.isLarge(byteCount: response.body.count, token) {
+            return responses.respond(token, response)
+        }
         emit(.respond(token, result))
     }
 

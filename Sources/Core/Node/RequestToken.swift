@@ -1,4 +1,4 @@
-internal import Primitives
+package import Primitives
 
 /// Identifies a pending request in the shell. The core only returns it with the response.
 ///
@@ -44,4 +44,21 @@ package struct RequestToken: RawRepresentable, Hashable, Sendable {
     private static let numberBitCount: UInt64 = 61
     /// Higher bits of a number are discarded.
     package static let greatestNumber: UInt64 = 1 << numberBitCount - 1
+}
+
+extension RequestToken {
+    package init(_ call: CallID) {
+        self.init(rawValue: UInt64(call.index) << 32 | UInt64(call.generation))
+    }
+
+    /// True if the request is a call through the JSON gateway.
+    var isGateway: Bool { requester == .call && CallID(self).isGateway }
+}
+
+extension CallID {
+    package init(_ token: RequestToken) {
+        self.init(
+            index: UInt32(truncatingIfNeeded: token.rawValue >> 32),
+            generation: UInt32(truncatingIfNeeded: token.rawValue))
+    }
 }

@@ -137,7 +137,7 @@ package struct BackupRestore {
                 else {
                     throw BackupError("entry \(archived.index) does not follow entry \(applier.store.appliedIndex)")
                 }
-                _ = try applier.apply(entry) { _ in false }
+                _ = try applier.apply(entry) { _ in .unwanted }
                 let checksum = mvcc.currentRevision > result.revision ? mvcc.lastChangesChecksum : 0
                 guard
                     archived.revision == 0 || (archived.revision, archived.checksum) == (mvcc.currentRevision, checksum)

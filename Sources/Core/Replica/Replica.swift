@@ -117,8 +117,8 @@ package final class Replica {
         case .peersChanged(let peers): environment.connect(to: peers)
         case .peerRequest(let request): environment.send(request)
         case .respond(let token, let result): respond(token, result)
-        case .respondLarge(let token, let response):
-            services.respond(to: token, response, whenReleased: environment.completion(.responseReleased(token)))
+        case .respondLarge(let token, let response): services.respond(to: token, response)
+        case .discardResponses(let token): services.discardResponses(token)
         case .streamReady(let token): services.streamReady(token)
         case .snapshotOpened(let token, let snapshot): services.snapshotOpened(token, snapshot)
         case .snapshotChunk(let token, let result): services.snapshotRead(token, result)

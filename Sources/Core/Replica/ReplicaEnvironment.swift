@@ -20,8 +20,6 @@ package protocol ReplicaEnvironment: AnyObject {
     func run(_ job: PasswordJob)
     /// Installs a snapshot from the leader, or releases large resources.
     func run(_ job: InstallJob)
-    /// Returns a function for any thread that schedules a result for `Replica.handle`.
-    func completion(_ result: JobResult) -> @Sendable () -> Void
 
     /// Sends messages to other members, in this order for each member. Messages that cannot be sent are dropped, and
     /// reported with `PeerEvent.unreachable`.

@@ -15,7 +15,7 @@ final class Shutdown {
         case notBegun
         /// A leader hands over to another voter, so that the cluster needs no election. Clients are still served.
         case transferring(deadline: UInt64)
-        /// New calls are rejected and streams are ended. Other calls in progress may finish.
+        /// New calls are rejected, and endless streams are ended. Other calls in progress may finish.
         case draining(deadline: UInt64)
         /// This number of freezes, the key index and the backups are written, so that the next start is fast.
         case committing(freezeCount: Int, deadline: UInt64)

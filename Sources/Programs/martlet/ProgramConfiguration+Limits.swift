@@ -126,10 +126,9 @@ extension ProgramConfiguration {
         server.services.maxTxnOperationCount = Int(clamping: flags.unsigned("max-txn-ops"))
         readRequestSize(flags)
         server.servesGateway = flags.boolean("enable-grpc-gateway")
-        server.grpc.maxUnreadByteCount = SystemMemory.byteCount() / 4
+        server.node.responses = ResponseSettings(memoryByteCount: SystemMemory.byteCount())
         server.grpc.maxRequestByteCount = SystemMemory.byteCount() / 4
         server.acceptor.maxHandshakeByteCount = min(server.acceptor.maxHandshakeByteCount, SystemMemory.byteCount() / 8)
-        server.node.responseByteCount = min(server.node.responseByteCount, SystemMemory.byteCount() / 16)
         server.grpc.http2.maxConcurrentStreams = UInt32(clamping: flags.unsigned("max-concurrent-streams"))
         func duration(_ flag: String, _ use: (UInt64) -> Void) {
             if case let time = flags.nanoseconds(flag), time > 0 { use(UInt64(time)) }

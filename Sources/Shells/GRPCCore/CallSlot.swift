@@ -60,8 +60,6 @@ struct CallSlot {
 
     /// The call's connection; nil until it is needed.
     var connection: ClientConnection?
-    /// The response while the core sends it, if it is large.
-    var unread: UnreadResponse?
 
     static let unregistered = -1
 

@@ -22,7 +22,6 @@ extension GRPCServer {
         turnStart = now
         watchWaitingCalls()
         var completions = endExpiredCalls(handler)
-        endOverdueLoans()
         sendResponses()
         completions += completeBatches(handler)
         let hasWork = completions > 0 || !turns.isEmpty || !events.isEmpty || !connectionPort.isEmpty

@@ -12,20 +12,23 @@ extension GRPCServer {
 
     /// Responds to a unary call with a message in two parts: a short prefix, and a body that exists in memory.
     package func respond(to call: CallID, prefix: RawSpan, body: Bytes) {
-        guard let slot = admitResponse(to: call, byteCount: body.count, memoryByteCount: body.count) else { return }
+        guard let slot = openSlot(call) else { return }
         append(prefix: prefix, body: body, slot: slot)
         startResponse(slot: slot, byteCount: prefix.byteCount + body.count)
     }
 
     package func respond(to call: CallID, prefix: RawSpan, body: LargeBody) {
-        let bytes = body.bytes
-        guard let slot = admitResponse(to: call, byteCount: bytes.count, memoryByteCount: bytes.memoryByteCount) else {
+        guard let slot = openSlot(call) else { return }
+        append(prefix: prefix, body: body, slot: slot)
+        startResponse(slot: slot, byteCount: prefix.byteCount + body.bytes.count)
+    }
+
+    package func discard(_ call: CallID) {
+        let slot = Int(call.index)
+        guard slot < slots.count, slots[slot].generation == call.generation, slots[slot].phase == .finishing else {
             return
         }
-        if bytes.lentByteCount > 0 { watchLoan(of: call, byteCount: bytes.count) }
-        unsafe append(Slices.copy(prefix), slot: slot)
-        unsafe Slices.lend(body) { unsafe append($0, slot: slot) }
-        startResponse(slot: slot, byteCount: prefix.byteCount + bytes.count)
+        unsafe _ = grpc_call_cancel(slots[slot].storage.pointee.call, nil)
     }
 
     /// Ends any call with an error. The client receives the text unchanged.
@@ -72,6 +75,12 @@ extension GRPCServer {
         startSend(slot: slot, byteCount: prefix.byteCount + body.count)
     }
 
+    package func send(_ call: CallID, prefix: RawSpan, body: LargeBody) {
+        guard let slot = sendableSlot(call) else { return }
+        append(prefix: prefix, body: body, slot: slot)
+        startSend(slot: slot, byteCount: prefix.byteCount + body.bytes.count)
+    }
+
     /// Ends a stream successfully, after the message in flight.
     package func finish(_ call: CallID) {
         fail(call, status: StatusCode.ok.rawValue, text: RawSpan())
@@ -103,6 +112,11 @@ extension GRPCServer {
         }
         unsafe append(Slices.copy(prefix), slot: slot)
         unsafe append(Slices.lend(body), slot: slot)
+    }
+
+    private func append(prefix: RawSpan, body: LargeBody, slot: Int) {
+        unsafe append(Slices.copy(prefix), slot: slot)
+        unsafe Slices.lend(body) { unsafe append($0, slot: slot) }
     }
 
     /// Returns the slot of a stream, which must have no message in flight; nil if the stream has ended.

@@ -112,7 +112,6 @@ extension GRPCServer {
 
     /// Resets a slot for the next call.
     func free(slot: Int) {
-        forgetResponse(slot: slot)
         unsafe martlet_call_reset(slots[slot].storage)
         slots[slot].phase = .free
         slots[slot].connection = nil

@@ -85,12 +85,6 @@ package final class GRPCServer: CallTransport {
     var deadlines = Heap<CallDeadline>()
     /// Number of calls that have arrived and whose slots are not free yet.
     var activeCalls = 0
-    /// Total size in bytes of the slots' unread responses, and the earliest of their deadlines. Some of these may have
-    /// been read.
-    var unreadByteCount = 0
-    var nextUnreadDeadline = UInt64.max
-    /// Deadlines of responses with lent memory. Most of them have been read.
-    var loanDeadlines = Heap<CallDeadline>()
     var health = HealthService()
     /// Statistics of calls, by index in `registered`.
     let lockedCounts = Mutex(GRPCCallCounts())

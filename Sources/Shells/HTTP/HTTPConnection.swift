@@ -45,7 +45,11 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     private var request: ReceivedRequest?
     /// The memory that is reserved for the header fields of the current request, in bytes.
     private var headByteCount = 0
-    private var responseKind = HTTPConnectionTable.ResponseKind.call
+    /// Whether the latest request is an exchange, and the number of all requests.
+    private var isExchange = false
+    private var requestCount = 0
+    /// The charge of a large part of an exchange, until most of the part is sent.
+    private var charge: ResponseCharge?
     /// Whether the connection closes after the current response.
     private var isLastRequest = false
     /// Whether to read from the socket as soon as the connection allows it.
@@ -84,6 +88,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         timer?.cancel()
         timer = nil
         self.context = nil
+        charge = nil
         releaseBody()
         switch exchange(&state, with: .closing) {
         case .responding: state = .responding
@@ -174,12 +179,11 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
 
     package func channelWritabilityChanged(context: ChannelHandlerContext) {
         readIfAllowed(context)
+        releaseChargeIfSent(context)
         switch state {
         case .blocked: if context.channel.isWritable { endResponse(context) }
         case .streaming(let stream, let writer): if stream.isWritable { writer.becameWritable(stream) }
-        case .exchanging:
-            updateResponse(context)
-            reportAccepted(context)
+        case .exchanging: reportAccepted(context)
         default: break
         }
         context.fireChannelWritabilityChanged()
@@ -234,7 +238,8 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         request = received
         isLastRequest = head.isLast
         state = .reading(action)
-        responseKind = if case .exchange = action { .exchange } else { .call }
+        isExchange = if case .exchange = action { true } else { false }
+        requestCount += 1
         if head.version.minor > 0, head.headers["expect"].contains(where: { $0.lowercased() == "100-continue" }) {
             handleExpectation(action, context)
         }
@@ -300,8 +305,8 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
             let eventLoop = context.eventLoop
             let exchange = HTTPExchange(
                 content, peer: context.peerAddress, hasVerifiedClient: context.hasVerifiedClient
-            ) { make in
-                eventLoop.execute { bound.value.send(make()) }
+            ) { [requestCount] make in
+                eventLoop.execute { if bound.value.requestCount == requestCount { bound.value.send(make()) } }
             }
             state = .exchanging(Exchange(observer: open(exchange)))
         case .upgrade(let upgrade):
@@ -354,14 +359,17 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     // MARK: Exchanges
 
     private func send(_ part: HTTPExchange.Part) {
-        guard case .exchanging = state, case let fits = table.admitResponse(.exchange, byteCount: part.byteCount),
-            let context, case .exchanging(var exchange) = state
-        else { return }
+        if case .discard = part, charge != nil { context?.close(promise: nil) }
+        guard let context, case .exchanging(var exchange) = state else { return }
         switch part {
+        case .discard: break
+        case .large(let part, let charge):
+            self.charge = charge
+            send(part)
+            releaseChargeIfSent(context)
         case .response(let response):
             state = .responding
             finish(response)
-        case _ where !fits: context.close(promise: nil)
         case .chunk(let bytes, let fields):
             if !exchange.hasBegun {
                 if request?.isHTTP10 == true { isLastRequest = true }
@@ -374,7 +382,6 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
             exchange.isBlocked = true
             state = .exchanging(exchange)
             context.flush()
-            updateResponse(context)
             reportAccepted(context)
         case .end(let bytes):
             if !bytes.isEmpty { write(bytes, context) }
@@ -384,6 +391,10 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
 
     private func write(_ bytes: Bytes, _ context: ChannelHandlerContext) {
         context.write(wrapOutboundOut(.body(.byteBuffer(context.channel.allocator.buffer(bytes: bytes)))), promise: nil)
+    }
+
+    private func releaseChargeIfSent(_ context: ChannelHandlerContext) {
+        if context.channel.isWritable { charge = nil }
     }
 
     /// Reports that the latest chunk was accepted, unless too much data is unsent.
@@ -428,8 +439,8 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     }
 
     private func write(_ response: HTTPResponse, _ context: ChannelHandlerContext) {
-        var response = request?.compressed(response) ?? response
-        if !table.admitResponse(responseKind, byteCount: response.body.count) { response = .tooManyRequests }
+        let response = request?.compressed(response) ?? response
+        if charge == nil { table.makeRoom(forResponse: response.body.count) }
         context.write(
             wrapOutboundOut(.head(HTTPResponseHead(response, to: request, closes: isLastRequest))), promise: nil)
         if !response.body.isEmpty, request?.head.method != .HEAD { write(response.body, context) }
@@ -440,12 +451,12 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     /// output: a single read from the socket can contain thousands of requests.
     private func endResponse(_ context: ChannelHandlerContext) {
         let closes = isLastRequest
-        defer { updateResponse(context) }
+        defer { if let id, charge == nil { table.updateResponse(id, of: context.channel) } }
         request = nil
         releaseHead()
         waitStart = .now()
         output = OutputProgress(settings)
-        if let id { table.setWaiting(id, true, hasResult: responseKind == .exchange) }
+        if let id { table.setWaiting(id, true, hasResult: isExchange) }
         // No request follows on a stream of HTTP/2, and its last DATA frame must be able to end it.
         guard closes || context.channel.isWritable || context.channel is HTTP2Stream else {
             state = .blocked
@@ -460,10 +471,6 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         closeAfterResponse()
         // The rest of a rejected request is discarded, even if its receiver was behind.
         readIfAllowed(context)
-    }
-
-    private func updateResponse(_ context: ChannelHandlerContext) {
-        if let id { table.updateResponse(responseKind, id, of: context.channel) }
     }
 
     /// Closes the output once the socket has accepted the response, and the connection once the client has received it.

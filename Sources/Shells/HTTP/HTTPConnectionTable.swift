@@ -14,16 +14,6 @@ final class HTTPConnectionTable: Sendable {
         fileprivate let number: UInt64
     }
 
-    /// Selects the budget of a response.
-    enum ResponseKind {
-        /// A response such as the metrics. A new one always replaces older ones.
-        case call
-        case exchange
-    }
-
-    /// Maximum total size of the unread responses to calls, in bytes.
-    private static let maxUnreadCallByteCount = 16 << 20
-
     /// The time for which a connection must have waited before a further stream replaces it. Streams are so cheap that
     /// they could replace a new connection before its request is read. A flood is not protected from the streams of
     /// other networks.
@@ -41,17 +31,12 @@ final class HTTPConnectionTable: Sendable {
         var channels: [ID: (any Channel)?] = [:]
         /// The connections that wait for a request, or for a client to read its response.
         var waiting = EvictionOrder<Waiting>()
-        var unread: [ResponseKind: UnreadResponses]
+        var unread = UnreadResponses()
         var nextNumber: UInt64 = 0
         var bufferedByteCount = 0
-
-        mutating func forgetResponse(of id: ID) {
-            unread[.call]?.remove(id)
-            unread[.exchange]?.remove(id)
-        }
     }
 
-    private let state: Mutex<State>
+    private let state = Mutex(State())
     private let maxCount: Int
     private let maxBufferedByteCount: Int
     /// Memory in bytes that each connection may use even above the limit, so that ordinary requests continue. For all
@@ -60,12 +45,6 @@ final class HTTPConnectionTable: Sendable {
 
     init(_ settings: HTTPServerSettings) {
         maxCount = settings.maxConnectionCount
-        let calls = UnreadResponses(maxByteCount: Self.maxUnreadCallByteCount) { _ in .zero }
-        // As with gRPC, a client has a further second for each megabyte.
-        let exchanges = UnreadResponses(maxByteCount: settings.maxUnreadByteCount) {
-            .milliseconds(settings.readTimeoutMilliseconds) + .microseconds(Int64($0))
-        }
-        state = Mutex(State(unread: [.call: calls, .exchange: exchanges]))
         maxBufferedByteCount = settings.maxBufferedByteCount
         guaranteedByteCount = maxBufferedByteCount / 8 / max(1, maxCount)
     }
@@ -104,7 +83,7 @@ final class HTTPConnectionTable: Sendable {
     /// - Parameter hasResult: Whether it holds the response to a request that may have changed data.
     func setWaiting(_ id: ID, _ isWaiting: Bool, hasResult: Bool = false) {
         state.withLock { state in
-            state.forgetResponse(of: id)
+            state.unread.remove(id)
             if isWaiting, let channel = state.channels[id] {
                 let network = (channel as? BaseChannel)?.origin?.network ?? 0
                 let end = channel is HTTP2Stream && !hasResult ? NIODeadline.distantPast : .now() + Self.leastWait
@@ -125,7 +104,7 @@ final class HTTPConnectionTable: Sendable {
     /// Releases the slot of a connection. Further calls have no effect.
     func release(_ id: ID) {
         state.withLock { state in
-            state.forgetResponse(of: id)
+            state.unread.remove(id)
             state.waiting.remove(number: id.number)
             _ = state.channels.removeValue(forKey: id)
         }
@@ -137,23 +116,22 @@ final class HTTPConnectionTable: Sendable {
 
     // MARK: Responses
 
-    /// Returns whether there is memory for a response, after closing connections that should have read theirs by now.
-    func admitResponse(_ kind: ResponseKind, byteCount: Int) -> Bool {
-        guard byteCount > UnreadResponses.longByteCount else { return true }
-        let (overdue, fits) = state.withLock { state in
-            let ids = state.unread[kind]?.makeRoom(for: byteCount, now: .now()) ?? []
-            return (ids.compactMap { state.channels[$0] ?? nil }, state.unread[kind]?.fits(byteCount) == true)
+    /// Closes connections with unread responses until there is memory for another one.
+    func makeRoom(forResponse byteCount: Int) {
+        guard byteCount > UnreadResponses.longByteCount else { return }
+        let channels = state.withLock { state in
+            let ids = state.unread.makeRoom(for: byteCount)
+            return ids.compactMap { state.channels[$0] ?? nil }
         }
-        for channel in overdue { channel.close(promise: nil) }
-        return fits
+        for channel in channels { channel.close(promise: nil) }
     }
 
     /// Notes whether a connection holds a long response that its client has not read yet.
-    func updateResponse(_ kind: ResponseKind, _ id: ID, of channel: any Channel) {
+    func updateResponse(_ id: ID, of channel: any Channel) {
         state.withLock { state in
-            state.forgetResponse(of: id)
+            state.unread.remove(id)
             guard !channel.isWritable, state.channels[id] != nil else { return }
-            state.unread[kind]?.insert(id, byteCount: channel.unsentOutputByteCount, now: .now())
+            state.unread.insert(id, byteCount: channel.unsentOutputByteCount)
         }
     }
 

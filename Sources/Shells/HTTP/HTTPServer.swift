@@ -16,11 +16,6 @@ package struct HTTPServerSettings: Sendable {
     /// Maximum number of concurrent streams of a connection with HTTP/2, unless `HTTP2Filter` limits them. The default
     /// is Go's.
     package var maxStreamCount: UInt32 = 250
-    /// Maximum total size of the long responses of exchanges that wait for their clients, in bytes. A single one may be
-    /// longer.
-    package var maxUnreadByteCount = 1 << 30
-    /// Time in milliseconds that a client has at least for such a response, even if its memory is needed.
-    package var readTimeoutMilliseconds: Int64 = 5000
     /// Maximum size of the input that is decoded at once, in bytes (`InputChunker`).
     package var inputChunkByteCount = 4096
     /// Maximum time until a connection has sent the head of its next request, and again for its body, in milliseconds.

@@ -69,6 +69,8 @@ final class WebSocketConnection: ChannelInboundHandler {
     private var isMessageRequested = false
     /// Whether the connection has not accepted the latest message yet.
     private var isBlocked = false
+    /// The charge of a large message, until most of the message is sent.
+    private var charge: ResponseCharge?
 
     init(
         id: HTTPConnectionTable.ID, table: HTTPConnectionTable, input: WebSocketInput, action: WebSocketPort.Action,
@@ -90,6 +92,7 @@ final class WebSocketConnection: ChannelInboundHandler {
 
     func handlerRemoved(context: ChannelHandlerContext) {
         self.context = nil
+        charge = nil
         cancelExchange()
         table.release(id)
     }
@@ -170,11 +173,14 @@ final class WebSocketConnection: ChannelInboundHandler {
     }
 
     private func send(_ part: HTTPExchange.Part) {
-        guard case .exchanging = state, case let fits = table.admitResponse(.exchange, byteCount: part.byteCount),
-            let context, case .exchanging = state
-        else { return }
+        if case .discard = part, charge != nil { context?.close(promise: nil) }
+        guard let context, case .exchanging = state else { return }
         switch part {
-        case _ where !fits: close(context)
+        case .discard: break
+        case .large(let part, let charge):
+            self.charge = charge
+            send(part)
+            if context.channel.isWritable { self.charge = nil }
         case .response(let response): end(response.body, context)
         case .end(let bytes): end(bytes, context)
         case .chunk(let bytes, _):
@@ -194,7 +200,6 @@ final class WebSocketConnection: ChannelInboundHandler {
     private func write(_ line: Bytes, _ context: ChannelHandlerContext) {
         let text = line.last == UInt8(ascii: "\n") ? line.dropLast() : line[...]
         if !text.isEmpty { write(.text, context.channel.allocator.buffer(bytes: text), context) }
-        table.updateResponse(.exchange, id, of: context.channel)
     }
 
     @discardableResult
@@ -221,7 +226,7 @@ final class WebSocketConnection: ChannelInboundHandler {
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
-        table.updateResponse(.exchange, id, of: context.channel)
+        if context.channel.isWritable { charge = nil }
         if isBlocked { reportAccepted(context) }
         context.fireChannelWritabilityChanged()
     }

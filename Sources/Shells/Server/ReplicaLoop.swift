@@ -92,11 +92,13 @@ final class ReplicaLoop {
         saturationLog = SaturationLog(logger: logger, frontEndCount: servers.count)
         eventLog = EventLog(logger: logger)
         gateway = GatewayTransport(
-            gateway: configuration.gateway, base: frontEnds.transport, certificates: frontEnds.transport,
+            gateway: configuration.gateway, clock: { [grpc = frontEnds.transport] in grpc.clockNanoseconds },
             counter: servers[0], post: { mailbox.put(.gateway($0)) })
         gatewayTurnNanoseconds = configuration.grpc.turnNanoseconds
         let services = EtcdServices(
-            node: node, transport: gateway, certificates: gateway, settings: serviceSettings)
+            node: node,
+            transports: Transports(grpc: frontEnds.transport, certificates: frontEnds.transport, gateway: gateway),
+            settings: serviceSettings, post: { mailbox.put(.completed($0)) })
         let metrics = ServerMetrics(
             node: node, servers: servers, frontEnds: frontEnds, services: services, peerCounts: peers.counts,
             certificates: certificates,
@@ -132,8 +134,9 @@ final class ReplicaLoop {
     /// Runs until a shutdown request, the removal of this member, or a failure. All threads of the loop have ended
     /// afterwards. The caller must close the servers, the acceptor and the node.
     ///
+    /// - Parameter whenStopping: Called before the threads are joined, with true after a failure.
     /// - Returns: The failure, if there was one. It is also logged.
-    func run() -> Result<Void, ServerError> {
+    func run(whenStopping: (Bool) -> Void) -> Result<Void, ServerError> {
         replica.start()
         frontEnds.start(replica, in: self)
         while true {
@@ -142,6 +145,7 @@ final class ReplicaLoop {
             guard outcome == nil else { break }
             wait()
         }
+        let failure = logOutcome(whenStopping)
         frontEnds.stop(replica)
         logThread.stop()
         storeThread.stop()
@@ -150,18 +154,26 @@ final class ReplicaLoop {
         for thread in passwordThreads { thread.stop() }
         backupThread?.stop()
         installThread.stop()
+        if let failure { return .failure(failure) }
+        logger.info("stopped")
+        return .success(())
+    }
+
+    /// Reports the reason why the member has stopped, and returns it if it is a failure.
+    private func logOutcome(_ whenStopping: (Bool) -> Void) -> ServerError? {
         switch outcome {
-        case nil, .success: break
+        case nil, .success: whenStopping(false)
         case .failure(.removed):
             // As in etcd, this is no failure, so that a supervisor does not restart the member.
+            whenStopping(false)
             logger.warning("server error", metadata: ["error": "\(NodeError.removed)"])
             logger.warning("data-dir used by this member must be removed")
         case .failure(let error):
+            whenStopping(true)
             logger.critical("the member had to stop", metadata: ["error": "\(error)"])
-            return .failure(.failed("\(error)"))
+            return .failed("\(error)")
         }
-        logger.info("stopped")
-        return .success(())
+        return nil
     }
 
     /// Waits for calls and events, and passes them to the member.
@@ -232,7 +244,6 @@ extension ReplicaLoop: ReplicaEnvironment {
 
     func run(_ job: BackupJob) { backupThread?.submit(job) }
     func run(_ job: InstallJob) { installThread.submit(job) }
-    func completion(_ result: JobResult) -> @Sendable () -> Void { { [mailbox] in mailbox.put(.completed(result)) } }
     func send(_ messages: [RaftMessage]) { peers.send(messages) }
 
     func sendSnapshot(_ snapshot: StoreSnapshot, _ message: RaftMessage, to member: MemberID, _ token: RequestToken) {

@@ -6,28 +6,21 @@ import Testing
 
 @testable import ClientAPI
 
-/// A transport without calls, which records the functions that are called with its IDs. Also counts calls.
-private final class BaseTransport: CallTransport, CallCounter {
+/// Records the counted events.
+private final class TestCounter: CallCounter {
     var log: [String] = []
-    private(set) var openCalls = [CallID(index: 3, generation: 0)]
-    let arrivalNanoseconds: UInt64 = 5
-    let clockNanoseconds: UInt64 = 6
-
-    func respond(to call: CallID, prefix: RawSpan, body: Bytes) { log.append("respond \(call)") }
-    func fail(_ call: CallID, _ error: EtcdError) { log.append("fail \(call)") }
-    func canSend(_ call: CallID) -> Bool { false }
-    func send(_ call: CallID, prefix: RawSpan, body: Bytes) { log.append("send \(call)") }
-    func finish(_ call: CallID) { log.append("finish \(call)") }
-    func pauseReads(_ call: CallID) { log.append("pause \(call)") }
-    func resumeReads(_ call: CallID) { log.append("resume \(call)") }
-    func method(of call: CallID) -> MethodIndex? { MethodIndex(99) }
-    func peer(_ call: CallID) -> String? { "other" }
-    func withMetadata(_ call: CallID, _ key: StaticString, _ body: (RawSpan?) -> Void) { body(nil) }
 
     func countStart(of method: MethodIndex) { log.append("started") }
     func countReceived(_ method: MethodIndex, byteCount: Int) { log.append("received \(byteCount)") }
     func countSent(_ method: MethodIndex, byteCount: Int) { log.append("sent \(byteCount)") }
     func countEnd(of method: MethodIndex, _ status: StatusCode, start: UInt64) { log.append("ended \(status)") }
+}
+
+private final class Reports: Sendable {
+    private let texts = Mutex<[String]>([])
+
+    var all: [String] { texts.withLock { $0 } }
+    func add(_ text: String) { texts.withLock { $0.append(text) } }
 }
 
 /// Records the calls that it receives.
@@ -56,7 +49,7 @@ private final class TestHandler: CallHandler {
 
 @Suite struct GatewayTransportTests {
     private let gateway = TestGateway()
-    private let base = BaseTransport()
+    private let counter = TestCounter()
     private let handler = TestHandler()
     private let transport: GatewayTransport
     private let events = Mutexed()
@@ -75,7 +68,7 @@ private final class TestHandler: CallHandler {
 
     init() {
         let events = events
-        transport = GatewayTransport(gateway: gateway.gateway, base: base, counter: base) { event in
+        transport = GatewayTransport(gateway: gateway.gateway, clock: { 6 }, counter: counter) { event in
             events.events.withLock { $0.append(event) }
         }
     }
@@ -93,7 +86,7 @@ private final class TestHandler: CallHandler {
 
     @Test func unaryCalls() throws {
         let call = try open("kv/range", #"{"key":"YQ=="}"#)
-        #expect(handler.log == ["unary 3"] && transport.openCalls == [CallID(index: 3, generation: 0), call])
+        #expect(handler.log == ["unary 3"] && transport.openCalls == [call])
         #expect(transport.peer(call) == "ipv4:127.0.0.1:5" && transport.method(of: call) == MethodIndex(0))
         // The header and the rest of a response are separate.
         let (header, body): (Bytes, Bytes) = ([0x0a, 2, 8, 5], [0x20, 7])
@@ -103,7 +96,7 @@ private final class TestHandler: CallHandler {
         transport.respond(to: call, prefix: header.span.bytes, body: body)
         transport.deliver(.closed(1), to: handler)
         #expect(parts().isEmpty && handler.log == ["unary 3"], "a call has one response")
-        #expect(base.log == ["started", "received 3", "sent 6", "ended ok"])
+        #expect(counter.log == ["started", "received 3", "sent 6", "ended ok"])
 
         let next = try open("kv/put", "{}", number: 2)
         #expect(next.index == call.index && next.generation == call.generation + 1)
@@ -130,16 +123,19 @@ private final class TestHandler: CallHandler {
         #expect(!queue.isEmpty)
     }
 
-    @Test func otherCallsAreForwarded() {
-        let call = CallID(index: 3, generation: 0)
-        transport.respond(to: call, prefix: RawSpan(), body: [])
-        transport.send(call, prefix: RawSpan(), body: [])
-        transport.finish(call)
-        transport.fail(call, .noLeader)
-        transport.pauseReads(call)
-        transport.resumeReads(call)
-        #expect(base.log == ["respond 3.0", "send 3.0", "finish 3.0", "fail 3.0", "pause 3.0", "resume 3.0"])
-        #expect(transport.method(of: call) == MethodIndex(99) && transport.peer(call) == "other")
+    @Test func aLargeResponseIsChargedUntilItsConnectionReleasesIt() throws {
+        let call = try open("kv/range", "{}")
+        let reports = Reports()
+        transport.respond(
+            to: call, prefix: RawSpan(),
+            body: LargeBody(SplicedBytes([0x20, 7]), charge: ResponseCharge { reports.add("\($0)") }))
+        transport.discard(call)
+        #expect(reports.all == ["resized(13)"])
+        #expect(parts() == [#"large 200 {"count":"7"}"#, "discard"])
+        #expect(reports.all == ["resized(13)", "released"])
+        for event in events.take() { transport.deliver(event, to: handler) }
+        transport.discard(call)
+        #expect(parts().isEmpty)
     }
 
     @Test func streamsDeliverMessagesOneAtATime() throws {
@@ -182,7 +178,7 @@ private final class TestHandler: CallHandler {
     @Test func clientsCanDisconnect() throws {
         let call = try open("lock/lock", #"{"name":"bA=="}"#)
         transport.deliver(.closed(1), to: handler)
-        #expect(handler.log.last == "ended" && transport.openCalls.count == 1 && base.log.last == "ended canceled")
+        #expect(handler.log.last == "ended" && transport.openCalls.isEmpty && counter.log.last == "ended canceled")
         transport.fail(call, .noLeader)
         #expect(parts().isEmpty)
     }

@@ -66,6 +66,8 @@ extension HTTPExchange.Part {
         switch self {
         case .response(let response): "\(response.status) \(response.body.text)"
         case .chunk(let bytes, _): "chunk \(bytes.text)"
+        case .large(let part, _): "large \(part.text)"
+        case .discard: "discard"
         case .end(let bytes): "end \(bytes.text)"
         }
     }

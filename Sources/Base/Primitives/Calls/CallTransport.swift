@@ -20,6 +20,10 @@ package protocol CallTransport: AnyObject {
     /// Ends any call with an error. The client receives the text unchanged.
     func fail(_ call: CallID, _ error: EtcdError)
 
+    /// Drops the unsent messages of a call that the handler has ended, and releases their bodies without waiting for
+    /// the client. Has no effect if they have been sent.
+    func discard(_ call: CallID)
+
     // MARK: Streams
 
     /// Returns whether `send` may be called: the call is in progress, and none of its messages is in flight.
@@ -28,6 +32,9 @@ package protocol CallTransport: AnyObject {
     /// Sends a message on a stream, in two parts as in `respond`. The next one may follow after
     /// `CallHandler.sendCompleted`.
     func send(_ call: CallID, prefix: RawSpan, body: Bytes)
+
+    /// Sends a large message on a stream. By default, the body is copied.
+    func send(_ call: CallID, prefix: RawSpan, body: LargeBody)
 
     /// Ends a stream successfully, after the message in flight.
     func finish(_ call: CallID)
@@ -72,6 +79,10 @@ package protocol CallTransport: AnyObject {
 extension CallTransport {
     package func respond(to call: CallID, prefix: RawSpan, body: LargeBody) {
         respond(to: call, prefix: prefix, body: body.joined())
+    }
+
+    package func send(_ call: CallID, prefix: RawSpan, body: LargeBody) {
+        send(call, prefix: prefix, body: body.joined())
     }
 
     /// Returns a copy of the first value of a request header; nil if there is none or the call has ended.

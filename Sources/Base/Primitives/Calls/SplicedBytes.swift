@@ -15,18 +15,40 @@ package struct SplicedBytes: Sendable {
 
     /// Approximate memory in bytes that describes a loan, here and in the gRPC core.
     private static let loanOverheadByteCount = 200
+    private static let minKeptByteCount = 16 << 10
 
     /// The bytes between the loans. They may only be appended to.
     package var copied: Bytes = []
     private var loans: [Loan] = []
     package private(set) var lentByteCount = 0
 
-    package init() {}
+    /// The storage of appended strings, to which some loans refer.
+    private var kept: [Bytes] = []
+    private var keptByteCount = 0
 
-    package var count: Int { copied.count + lentByteCount }
+    package init(_ bytes: Bytes = []) { copied = bytes }
+
+    package var count: Int { copied.count + keptByteCount + lentByteCount }
 
     /// Memory in bytes that is needed to send the string.
-    package var memoryByteCount: Int { copied.count + loans.count * Self.loanOverheadByteCount }
+    package var memoryByteCount: Int { copied.count + keptByteCount + loans.count * Self.loanOverheadByteCount }
+
+    /// Appends another string. A long one keeps its storage, so that the total is never copied.
+    package mutating func append(_ other: SplicedBytes) {
+        let (start, isShort) = (copied.count, other.copied.count < Self.minKeptByteCount)
+        if isShort {
+            copied += other.copied
+            for loan in other.loans { unsafe loans.append(Loan(offset: start + loan.offset, bytes: loan.bytes)) }
+        } else {
+            // The addresses stay valid, because the storage is retained and never changed.
+            unsafe other.forEachPart { unsafe loans.append(Loan(offset: start, bytes: $0)) }
+            kept.append(other.copied)
+            keptByteCount += other.copied.count
+        }
+        kept += other.kept
+        keptByteCount += other.keptByteCount
+        lentByteCount += other.lentByteCount
+    }
 
     /// Appends bytes that stay valid and unchanged as long as the string is used.
     package mutating func append(lent bytes: UnsafeRawBufferPointer) {
@@ -48,10 +70,10 @@ package struct SplicedBytes: Sendable {
     }
 
     /// Returns the whole string.
-    package func joined() -> Bytes {
-        if loans.isEmpty { return copied }
-        var bytes = Bytes()
-        bytes.reserveCapacity(count)
+    package func joined(after prefix: Bytes = []) -> Bytes {
+        if loans.isEmpty, prefix.isEmpty { return copied }
+        var bytes = prefix
+        bytes.reserveCapacity(prefix.count + count)
         unsafe forEachPart { unsafe bytes.append(contentsOf: $0) }
         return bytes
     }

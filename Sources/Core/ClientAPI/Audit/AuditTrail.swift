@@ -59,7 +59,9 @@ final class AuditTrail {
     ///
     /// - Parameter error: The reason for the end of the stream, if the request ended it.
     func streamReceived(_ call: CallID, _ message: RawSpan, _ error: EtcdError?) {
-        guard let index = responder.transport.method(of: call), let method = EtcdMethod(rawValue: index.rawValue) else {
+        guard let index = responder.transport(of: call).method(of: call),
+            let method = EtcdMethod(rawValue: index.rawValue)
+        else {
             return
         }
         var error = error
@@ -91,7 +93,8 @@ final class AuditTrail {
     private func entry(_ call: CallID, _ method: EtcdMethod, _ message: RawSpan) -> Entry {
         var request = [
             JSONMember("method", .string(text: method.path)),
-            JSONMember("remote", .string(text: RequestStats.address(ofPeer: responder.transport.peer(call) ?? ""))),
+            JSONMember(
+                "remote", .string(text: RequestStats.address(ofPeer: responder.transport(of: call).peer(call) ?? ""))),
         ]
         if let name = responder.certificateName(of: call), !name.isEmpty { request.add("common_name", text: name) }
         let sender = responder.sender(of: call)

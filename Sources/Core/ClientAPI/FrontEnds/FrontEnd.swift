@@ -25,8 +25,9 @@ package final class FrontEnd: CallHandler {
             case respond(prefix: Bytes, Bytes)
             case respondLarge(prefix: Bytes, LargeBody)
             case send(prefix: Bytes, Bytes)
+            case sendLarge(prefix: Bytes, LargeBody)
             case fail(EtcdError)
-            case finish, pauseReads, resumeReads
+            case finish, discard, pauseReads, resumeReads
         }
 
         let call: CallID
@@ -65,6 +66,8 @@ package final class FrontEnd: CallHandler {
             case .respondLarge(let prefix, let body):
                 unsafe transport.respond(to: call, prefix: prefix.span.bytes, body: body)
             case .send(let prefix, let body): unsafe transport.send(call, prefix: prefix.span.bytes, body: body)
+            case .sendLarge(let prefix, let body): unsafe transport.send(call, prefix: prefix.span.bytes, body: body)
+            case .discard: transport.discard(call)
             case .fail(let error): transport.fail(call, error)
             case .finish: transport.finish(call)
             case .pauseReads: transport.pauseReads(call)

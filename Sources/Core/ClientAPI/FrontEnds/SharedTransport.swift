@@ -142,10 +142,20 @@ package final class SharedTransport: CallTransport, ClientCertificates {
     package func finish(_ call: CallID) { end(call, with: .finish) }
     package func canSend(_ call: CallID) -> Bool { openSlot(call).map { !slots[$0].isSending } ?? false }
 
+    package func discard(_ call: CallID) { add(.discard, call) }
+
     package func send(_ call: CallID, prefix: RawSpan, body: Bytes) {
+        send(.send(prefix: Bytes(copying: prefix), body), on: call)
+    }
+
+    package func send(_ call: CallID, prefix: RawSpan, body: LargeBody) {
+        send(.sendLarge(prefix: Bytes(copying: prefix), body), on: call)
+    }
+
+    private func send(_ action: FrontEnd.Command.Action, on call: CallID) {
         guard let slot = openSlot(call) else { return }
         slots[slot].isSending = true
-        add(.send(prefix: Bytes(copying: prefix), body), call)
+        add(action, call)
     }
 
     package func pauseReads(_ call: CallID) {
@@ -155,7 +165,7 @@ package final class SharedTransport: CallTransport, ClientCertificates {
     }
 
     package func resumeReads(_ call: CallID) {
-        guard let slot = openSlot(call), slots[slot].isPaused else { return }
+        guard let slot = openSlot(call), slots[slot].isPaused, !Canary.frontEndsStayPaused.isChosen else { return }
         slots[slot].isPaused = false
         if slots[slot].held.isEmpty { add(.resumeReads, call) } else { resumed.append(call) }
     }

@@ -44,7 +44,7 @@ package struct GatewayQueue {
             let fields = request.exchange.request.fields.reduce(0) { $0 + $1.name.utf8.count + $1.value.utf8.count }
             return requestByteCount + fields + GatewayTransport.byteCount(of: request.messages)
         case .received(_, let messages): return GatewayTransport.byteCount(of: messages)
-        case .halfClosed, .dropped, .accepted, .closed, .resumed: return 0
+        case .halfClosed, .dropped, .accepted, .closed, .resumed, .released: return 0
         }
     }
 }

@@ -54,4 +54,6 @@ package enum GatewayEvent: Sendable {
     case closed(GatewayRequest.Number)
     /// Further messages of a stream can be delivered.
     case resumed(CallID)
+    /// The connection has sent or dropped a large message.
+    case released(CallID)
 }

@@ -3,25 +3,30 @@ package import Primitives
 
 /// A method of the client API with the JSON formats of its messages.
 package struct GatewayRoute: Sendable {
+    package let path: String
     package let method: MethodIndex
     package let kind: GRPCMethod.Kind
-    let request: MessageFormats.ID
-    let response: MessageFormats.ID
+    package let request: MessageFormats.ID
+    package let response: MessageFormats.ID
 }
 
 /// The paths of the JSON gateway (etcd v3.6 `api/etcdserverpb/gw/rpc.pb.gw.go`,
 /// `server/etcdserver/api/v3lock/v3lockpb/gw`, `server/etcdserver/api/v3election/v3electionpb/gw`).
-struct GatewayRoutes: Sendable {
-    private(set) var formats = MessageFormats()
+package struct GatewayRoutes: Sendable {
+    package private(set) var formats = MessageFormats()
     private var routes: [String: GatewayRoute] = [:]
+    private var paths: [MethodIndex: String] = [:]
 
     subscript(path: String) -> GatewayRoute? { routes[path] }
+    /// Returns one of the routes of a method; nil if it has none.
+    package subscript(method: MethodIndex) -> GatewayRoute? { paths[method].flatMap { routes[$0] } }
 
     private mutating func add(
         _ path: String, _ method: EtcdMethod, _ request: MessageSchema, _ response: MessageSchema
     ) {
+        paths[MethodIndex(method.rawValue)] = "/v3/" + path
         routes["/v3/" + path] = GatewayRoute(
-            method: MethodIndex(method.rawValue), kind: method.kind, request: formats.add(request),
+            path: "/v3/" + path, method: MethodIndex(method.rawValue), kind: method.kind, request: formats.add(request),
             response: formats.add(response))
     }
 

@@ -2,16 +2,8 @@ internal import DequeModule
 internal import HTTPMessages
 package import Primitives
 
-/// Passes the calls of the JSON gateway to the client API, in addition to those of another transport.
-///
-/// ```
-/// HTTP server ── GatewayEvent ──> GatewayTransport ──┐
-///                                        │           ├──> EtcdServices
-/// gRPC clients ───────────────────> GRPCServer ──────┘
-/// ```
-/// The client API cannot distinguish the calls, so permissions, the audit log and the request statistics apply to both.
-/// Used only on the loop's thread.
-package final class GatewayTransport: CallTransport, ClientCertificates {
+/// Passes the calls of the JSON gateway to the client API (`Transports`). Used only on the loop's thread.
+package final class GatewayTransport: CallTransport {
     /// A class, because the functions below keep a reference while they change the call. With a value, each change
     /// would copy `messages`.
     private final class Call {
@@ -66,27 +58,26 @@ package final class GatewayTransport: CallTransport, ClientCertificates {
     static let maxBatchCount = 256
 
     private let gateway: JSONGateway
-    private let base: any CallTransport
-    private let certificates: (any ClientCertificates)?
+    private let clock: () -> UInt64
     private let counter: any CallCounter
     private let post: @Sendable (GatewayEvent) -> Void
     private var slots: [Slot] = []
     private var freeSlots: [Int] = []
     private var ids: [GatewayRequest.Number: CallID] = [:]
     private var waitingByteCount = 0
+    /// The calls with large messages that are not sent yet, and the number of these. The calls may have ended.
+    private var unsent: [CallID: (exchange: HTTPExchange, count: Int)] = [:]
 
     /// - Parameters:
-    ///   - base: The other transport.
-    ///   - certificates: The certificates of the other transport's clients; nil if it has none.
+    ///   - clock: Returns the time of the gRPC transport.
     ///   - counter: Counts the gateway's calls.
     ///   - post: Schedules an event, which `deliver` receives later.
     package init(
-        gateway: JSONGateway, base: any CallTransport, certificates: (any ClientCertificates)? = nil,
-        counter: any CallCounter, post: @escaping @Sendable (GatewayEvent) -> Void
+        gateway: JSONGateway, clock: @escaping () -> UInt64, counter: any CallCounter,
+        post: @escaping @Sendable (GatewayEvent) -> Void
     ) {
         self.gateway = gateway
-        self.base = base
-        self.certificates = certificates
+        self.clock = clock
         self.counter = counter
         self.post = post
     }
@@ -103,7 +94,7 @@ package final class GatewayTransport: CallTransport, ClientCertificates {
         case .accepted(let number):
             guard let id = ids[number] else { return }
             self[id]?.isSending = false
-            handler.sendCompleted(id)
+            if !Canary.gatewayStreamsStall.isChosen { handler.sendCompleted(id) }
         case .closed(let number):
             guard let id = ids[number] else { return }
             notifyEnd(id, handler)
@@ -111,6 +102,9 @@ package final class GatewayTransport: CallTransport, ClientCertificates {
         case .resumed(let id):
             self[id]?.isResuming = false
             deliverMessages(id, handler)
+        case .released(let id):
+            unsent[id]?.count -= 1
+            if unsent[id]?.count == 0 { unsent[id] = nil }
         }
     }
 
@@ -242,45 +236,74 @@ package final class GatewayTransport: CallTransport, ClientCertificates {
     // MARK: Responses
 
     package func respond(to id: CallID, prefix: RawSpan, body: Bytes) {
-        guard id.isGateway else { return base.respond(to: id, prefix: prefix, body: body) }
-        respond(to: id, prefix: prefix, bodyByteCount: body.count) { body }
+        let prefix = Bytes(copying: prefix)
+        respond(to: id, byteCount: prefix.count + body.count, charge: nil) { prefix + body }
     }
 
     package func respond(to id: CallID, prefix: RawSpan, body: LargeBody) {
-        guard id.isGateway else { return base.respond(to: id, prefix: prefix, body: body) }
-        respond(to: id, prefix: prefix, bodyByteCount: body.bytes.count) { body.joined() }
+        let prefix = Bytes(copying: prefix)
+        respond(to: id, byteCount: prefix.count + body.bytes.count, charge: body.charge) { body.joined(after: prefix) }
     }
 
-    /// - Parameter body: Called on the HTTP server's thread.
-    private func respond(to id: CallID, prefix: RawSpan, bodyByteCount: Int, body: @escaping @Sendable () -> Bytes) {
+    /// - Parameter message: Called on the HTTP server's thread.
+    private func respond(
+        to id: CallID, byteCount: Int, charge: ResponseCharge?, message: @escaping @Sendable () -> Bytes
+    ) {
         guard let request = self[id]?.request else { return }
-        counter.countSent(request.route.method, byteCount: prefix.byteCount + bodyByteCount)
+        counter.countSent(request.route.method, byteCount: byteCount)
         end(id, .ok)
-        let (gateway, prefix) = (gateway, Bytes(copying: prefix))
-        request.exchange.send { .response(gateway.response(prefix + body(), request.route)) }
+        let (gateway, charge) = (gateway, charge.map { track($0, id, request.exchange) })
+        request.exchange.send {
+            let response = gateway.response(message(), request.route)
+            charge?.resize(to: response.body.count)
+            return charge.map { .large(.response(response), $0) } ?? .response(response)
+        }
     }
+
+    /// Remembers the connection of a large message for `discard`, until the returned charge is released.
+    private func track(_ charge: ResponseCharge, _ id: CallID, _ exchange: HTTPExchange) -> ResponseCharge {
+        unsent[id, default: (exchange, 0)].count += 1
+        return ResponseCharge { [post] event in
+            switch event {
+            case .resized(let byteCount): charge.resize(to: byteCount)
+            case .released: post(.released(id))
+            }
+        }
+    }
+
+    package func discard(_ id: CallID) { unsent[id]?.exchange.send { .discard } }
 
     package func fail(_ id: CallID, _ error: EtcdError) {
-        guard id.isGateway else { return base.fail(id, error) }
         guard let call = self[id] else { return }
         end(id, error.code)
         call.request.fail(error, hasSent: call.hasSent)
     }
 
     package func send(_ id: CallID, prefix: RawSpan, body: Bytes) {
-        guard id.isGateway else { return base.send(id, prefix: prefix, body: body) }
+        let prefix = Bytes(copying: prefix)
+        send(id, byteCount: prefix.count + body.count, charge: nil) { prefix + body }
+    }
+
+    package func send(_ id: CallID, prefix: RawSpan, body: LargeBody) {
+        let prefix = Bytes(copying: prefix)
+        send(id, byteCount: prefix.count + body.bytes.count, charge: body.charge) { body.joined(after: prefix) }
+    }
+
+    private func send(_ id: CallID, byteCount: Int, charge: ResponseCharge?, message: @escaping @Sendable () -> Bytes) {
         guard let call = self[id], case let request = call.request else { return }
-        counter.countSent(request.route.method, byteCount: prefix.byteCount + body.count)
+        counter.countSent(request.route.method, byteCount: byteCount)
         call.isSending = true
         call.hasSent = true
-        let (gateway, prefix) = (gateway, Bytes(copying: prefix))
+        let (gateway, charge) = (gateway, charge.map { track($0, id, request.exchange) })
         request.exchange.send {
-            .chunk(gateway.chunk(prefix + body, request.route), fields: JSONGateway.responseFields)
+            let line = gateway.chunk(message(), request.route)
+            charge?.resize(to: line.count)
+            let chunk = HTTPExchange.Part.chunk(line, fields: JSONGateway.responseFields)
+            return charge.map { .large(chunk, $0) } ?? chunk
         }
     }
 
     package func finish(_ id: CallID) {
-        guard id.isGateway else { return base.finish(id) }
         guard let call = self[id] else { return }
         end(id, .ok)
         let hasSent = call.hasSent
@@ -288,17 +311,14 @@ package final class GatewayTransport: CallTransport, ClientCertificates {
     }
 
     package func canSend(_ id: CallID) -> Bool {
-        guard id.isGateway else { return base.canSend(id) }
-        return self[id].map { !$0.isSending } ?? false
+        self[id].map { !$0.isSending } ?? false
     }
 
     package func pauseReads(_ id: CallID) {
-        guard id.isGateway else { return base.pauseReads(id) }
         self[id]?.isPaused = true
     }
 
     package func resumeReads(_ id: CallID) {
-        guard id.isGateway else { return base.resumeReads(id) }
         guard let call = self[id], call.isPaused else { return }
         call.isPaused = false
         scheduleDelivery(id)
@@ -307,34 +327,30 @@ package final class GatewayTransport: CallTransport, ClientCertificates {
     // MARK: Calls in progress
 
     package var openCalls: [CallID] {
-        base.openCalls
-            + slots.indices.compactMap { slot in
-                let id = CallID(index: CallID.firstGatewayIndex + UInt32(slot), generation: slots[slot].generation)
-                return self[id] == nil ? nil : id
-            }
+        slots.indices.compactMap { slot in
+            let id = CallID(index: CallID.firstGatewayIndex + UInt32(slot), generation: slots[slot].generation)
+            return self[id] == nil ? nil : id
+        }
     }
 
     package func method(of id: CallID) -> MethodIndex? {
-        guard id.isGateway else { return base.method(of: id) }
         guard case let slot = position(id), slot < slots.count, slots[slot].generation == id.generation else {
             return nil
         }
         return slots[slot].call?.request.route.method
     }
 
-    package func peer(_ id: CallID) -> String? { id.isGateway ? self[id]?.request.exchange.peer : base.peer(id) }
+    package func peer(_ id: CallID) -> String? { self[id]?.request.exchange.peer }
 
     /// Returns an empty name for a verified client of the gateway, which therefore is a user without roles.
     ///
     /// etcd's gateway forwards such a request with the server's certificate, and so with the permissions of the
     /// server's name. Clients such as Patroni rely on it to list the members before they log in.
-    package func commonName(_ id: CallID) -> Bytes? {
-        guard id.isGateway else { return certificates?.commonName(id) }
-        return self[id]?.request.exchange.hasVerifiedClient == true ? [] : nil
+    func commonName(_ id: CallID) -> Bytes? {
+        self[id]?.request.exchange.hasVerifiedClient == true ? [] : nil
     }
 
     package func withMetadata(_ id: CallID, _ key: StaticString, _ body: (RawSpan?) -> Void) {
-        guard id.isGateway else { return base.withMetadata(id, key, body) }
         guard let call = self[id] else { return body(nil) }
         let name = key.description
         if call.metadata[name] == nil {
@@ -344,7 +360,7 @@ package final class GatewayTransport: CallTransport, ClientCertificates {
         unsafe body(value.span.bytes)
     }
 
-    package var arrivalNanoseconds: UInt64 { base.arrivalNanoseconds }
+    package var arrivalNanoseconds: UInt64 { clock() }
 
-    package var clockNanoseconds: UInt64 { base.clockNanoseconds }
+    package var clockNanoseconds: UInt64 { clock() }
 }

@@ -5,7 +5,7 @@ package import Primitives
 ///
 /// It converts requests into the calls that gRPC clients make, and the responses back. It can be used on any thread.
 package struct JSONGateway: Sendable {
-    private let routes = GatewayRoutes()
+    package let routes = GatewayRoutes()
     /// Maximum length in bytes of a message in protobuf's wire format.
     private let maxMessageByteCount: Int
 

@@ -65,9 +65,9 @@ struct MessageFormat: Sendable {
 /// The formats of message types and of all messages in them.
 ///
 /// Messages refer to each other by their index, because transactions can contain transactions.
-struct MessageFormats: Sendable {
+package struct MessageFormats: Sendable {
     /// Index of a format.
-    typealias ID = Int
+    package typealias ID = Int
 
     private var formats: [MessageFormat] = []
     private var ids: [String: ID] = [:]

@@ -1,18 +1,18 @@
 internal import EtcdMessages
-internal import Primitives
+package import Primitives
 
 /// Converts requests from JSON to protobuf's wire format, with the rules of google.golang.org/protobuf v1.36
 /// (`encoding/protojson/decode.go`, option `DiscardUnknown`).
 ///
 /// The message is written backward, so that the length of a nested message is known when its tag is written. The time
 /// is therefore linear in the size of the request.
-struct RequestEncoder {
+package struct RequestEncoder {
     private let formats: MessageFormats
     /// The encoded message in reverse order.
     private var reversed: Bytes = []
 
     /// Returns the encoded message. The parser has limited the nesting depth of the value.
-    static func encode(
+    package static func encode(
         _ json: JSONValue, as id: MessageFormats.ID, _ formats: MessageFormats
     ) throws(RequestEncodingError) -> Bytes {
         var encoder = RequestEncoder(formats: formats)
@@ -136,7 +136,7 @@ struct RequestEncoder {
 }
 
 /// The reason why a JSON value is not a request, with protobuf's text except for the position.
-struct RequestEncodingError: Error, Equatable {
+package struct RequestEncodingError: Error, Equatable {
     let message: String
 
     init(_ problem: String) { message = "proto: \(problem)" }

@@ -1,18 +1,18 @@
 internal import EtcdMessages
-internal import Primitives
+package import Primitives
 
 /// Converts messages from protobuf's wire format to JSON, without an intermediate representation.
 ///
 /// The messages are those of this member: their fields are ordered by number, so that the elements of a repeated field
 /// are adjacent.
-struct ResponseDecoder {
+package struct ResponseDecoder {
     private let formats: MessageFormats
     private let bytes: Bytes
     private var position = 0
     private var json: Bytes = []
 
     /// Returns the JSON form of a message; nil if the message is malformed.
-    static func decode(_ bytes: Bytes, as id: MessageFormats.ID, _ formats: MessageFormats) -> Bytes? {
+    package static func decode(_ bytes: Bytes, as id: MessageFormats.ID, _ formats: MessageFormats) -> Bytes? {
         var decoder = ResponseDecoder(formats: formats, bytes: bytes)
         // Base64 is a third longer than the bytes. Short fields need more for their names.
         decoder.json.reserveCapacity(bytes.count / 2 * 3 + 64)

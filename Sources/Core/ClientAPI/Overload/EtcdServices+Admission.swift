@@ -33,19 +33,8 @@ extension EtcdServices {
     private func identity(of call: CallID) -> String {
         if case .user(let name, _) = responder.sender(of: call), !name.isEmpty { return "user \(name.text)" }
         if let name = responder.certificateName(of: call), !name.isEmpty { return "certificate \(name.text)" }
-        let address = RequestStats.address(ofPeer: responder.transport.peer(call) ?? "")
+        let address = RequestStats.address(ofPeer: responder.transport(of: call).peer(call) ?? "")
         return "address \(address[..<(address.lastIndex(of: ":") ?? address.endIndex)])"
-    }
-
-    func estimatedByteCount(of request: DeleteRangeRequest) -> Int {
-        estimatedByteCount(from: request.key, to: request.rangeEnd)
-    }
-
-    private func estimatedByteCount(from key: Bytes, to rangeEnd: Bytes) -> Int {
-        var range = RangeRequest()
-        range.key = key
-        range.rangeEnd = rangeEnd
-        return node.mvcc.estimatedByteCount(of: range)
     }
 
     /// Returns the estimate for the compares and the more expensive branch.
@@ -54,13 +43,13 @@ extension EtcdServices {
             operations.reduce(0) { total, operation in
                 switch operation.request {
                 case .range(let range): total + node.mvcc.estimatedByteCount(of: range)
-                case .deleteRange(let deletion): total + estimatedByteCount(of: deletion)
+                case .deleteRange(let deletion): total + node.mvcc.estimatedByteCount(of: deletion)
                 case .txn(let txn): total + estimatedByteCount(of: txn)
                 default: total
                 }
             }
         }
-        let compared = request.compare.reduce(0) { $0 + estimatedByteCount(from: $1.key, to: $1.rangeEnd) }
+        let compared = request.compare.reduce(0) { $0 + node.mvcc.estimatedByteCount(from: $1.key, to: $1.rangeEnd) }
         return compared + max(sum(request.success), sum(request.failure))
     }
 }

@@ -17,8 +17,8 @@ package enum JobResult: Sendable {
     indirect case rangeRead(RangeJob, MVCCError?)
     indirect case rangeChunkRead(RangeJob, MVCCError?)
     indirect case txnRead(TxnJob, MVCCError?)
-    /// The transport no longer uses a `LargeResponse`.
-    case responseReleased(RequestToken)
+    /// The transport has converted or released a large message.
+    case charge(ResponseBudget.ChargeID, ResponseCharge.Event)
     /// Past events were searched for watches.
     indirect case historyRead(HistoryJob, Result<HistoryJob.Outcome, MVCCError>)
     /// Records were searched for a compaction.

@@ -20,8 +20,8 @@ package enum ReadJob: Sendable {
     /// True if the job takes only milliseconds, and may run in any order with other jobs.
     package var isShort: Bool {
         switch self {
-        case .range, .rangeChunk, .txn, .history, .compaction, .leaseList: true
-        case .prefixes, .hash, .snapshot: false
+        case .range, .rangeChunk, .txn, .history, .compaction, .leaseList, .snapshot: true
+        case .prefixes, .hash: false
         }
     }
 
@@ -64,8 +64,6 @@ package struct RangeJob: Sendable {
     var maxRecordCount = Int.max
     /// True if the range needs more than one job.
     var isLarge = false
-    /// The range's part of the budget for responses, in bytes.
-    var reservedByteCount = 0
 
     /// Approximate maximum of the bytes that the job adds to the response.
     var maxByteCount: Int { Self.sliceCount * slice.byteCount }
@@ -97,6 +95,9 @@ package struct TxnJob: Sendable {
     let txn: PinnedTxn
     let slice: RangeBudget
     let stage: Stage
+
+    /// Large transactions wait for each other's responses, but not for the many short ones.
+    var pace: ResponseBudget.Pace? { stage == .large ? .transactions : nil }
 
     /// Reads the slices. Returns nil unless the transaction has failed.
     fileprivate func run() -> MVCCError? {

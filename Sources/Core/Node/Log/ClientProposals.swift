@@ -1,6 +1,7 @@
 internal import Apply
 package import Auth
 package import EtcdMessages
+internal import MVCC
 internal import Primitives
 
 /// Checks the requests of clients before they are proposed.
@@ -28,6 +29,7 @@ package final class ClientProposals {
         } catch {
             return state.reject(token, error)
         }
+        guard !hasTooLargeResponse(operation, sender, token) else { return state.reject(token, .responseTooLarge) }
         // The error about the size takes precedence.
         guard proposal.payload.count <= state.settings.maxRequestByteCount, rejection(of: operation, sender) != nil
         else { return proposals.propose(proposal, from: sender, token) }
@@ -38,6 +40,25 @@ package final class ClientProposals {
             }
             state.reject(token, error)
         }
+    }
+
+    /// Returns true if the response to a permitted write would not fit. The client then knows that nothing has changed.
+    private func hasTooLargeResponse(_ operation: RaftOperation, _ sender: Sender, _ token: RequestToken) -> Bool {
+        let byteCount: Int
+        switch operation {
+        case .deleteRange(let request) where request.prevKv: byteCount = state.mvcc.estimatedByteCount(of: request)
+        case .txn(let request) where request.listsRecords:
+            // The compares must not cost time or reveal values before the permissions are checked.
+            guard isPermitted(operation, sender) else { return false }
+            // An error of the store stops the member when it applies the entry.
+            byteCount = (try? state.mvcc.estimatedRecordByteCount(of: request)) ?? 0
+        default: return false
+        }
+        return byteCount > state.responses.maxRecordByteCount(for: token) && isPermitted(operation, sender)
+    }
+
+    private func isPermitted(_ operation: RaftOperation, _ sender: Sender) -> Bool {
+        (try? state.check(.operation(operation), sender)) != nil
     }
 
     private func rejection(of operation: RaftOperation, _ sender: Sender) -> EtcdError? {

@@ -173,8 +173,14 @@ package final class Proposals: Component {
 
     // MARK: Results
 
-    /// Returns whether a proposal has a waiter.
-    func isPending(_ requestID: UInt64) -> Bool { pending.contains(requestID) }
+    /// Returns the room for records in the response to a proposal.
+    func recordAllowance(_ requestID: UInt64) -> RecordAllowance {
+        switch pending[requestID] {
+        case .client(let token): .bytes(state.responses.maxRecordByteCount(for: token))
+        case .component: .bytes(.max)
+        case nil: .unwanted
+        }
+    }
 
     /// Removes and returns the waiter of an applied proposal; nil if there is none.
     func take(_ requestID: UInt64) -> Waiter? { pending.take(requestID) }
@@ -247,6 +253,7 @@ struct PendingProposals {
     }
 
     func contains(_ requestID: UInt64) -> Bool { entries[requestID] != nil }
+    subscript(requestID: UInt64) -> Proposals.Waiter? { entries[requestID]?.waiter }
 
     /// Removes and returns the waiter of a proposal; nil if there is none.
     mutating func take(_ requestID: UInt64) -> Proposals.Waiter? {

@@ -132,7 +132,7 @@ final class Replication: Component {
     private func apply(_ entry: RaftEntry) throws(ApplyError) {
         let revision = state.mvcc.currentRevision
         let start = state.measurements.stopwatch()
-        let outcome = try state.applier.apply(entry, isAwaited: proposals.isPending)
+        let outcome = try state.applier.apply(entry, records: proposals.recordAllowance)
         measure(outcome, of: entry, since: start)
         if state.mvcc.currentRevision > revision { watches.publishChanges() }
         backups?.applied(entry, hasChanges: state.mvcc.currentRevision > revision)

@@ -153,7 +153,7 @@ private struct Replay {
     mutating func apply(_ entries: ArraySlice<RaftEntry>, to applier: Applier) throws(NodeError) {
         for entry in entries {
             do throws(ApplyError) {
-                let outcome = try applier.apply(entry) { _ in false }
+                let outcome = try applier.apply(entry) { _ in .unwanted }
                 if outcome.forcesSnapshot { forcedSnapshotIndex = LogIndex(entry.index) }
                 if let error = outcome.reasonForSkipping(entry) {
                     events.append(.entrySkipped(LogIndex(entry.index), error))

@@ -16,6 +16,8 @@ package final class RangeStreams: Component {
         private var sentRecordCount: Int64 = 0
         /// Whether the next chunk is complete and can be sent.
         var isChunkReady = false
+        /// The charge of a large chunk that is ready. It becomes overdue if the client does not read.
+        var charge: ResponseBudget.ChargeID?
         /// The request with its sort target, if it has one other than the key. Used only if the first chunk holds all
         /// records: etcd 3.7.1 sorts every chunk on its own, and loses keys if there are several.
         private var sortedRequest: RangeRequest?
@@ -94,7 +96,8 @@ package final class RangeStreams: Component {
     /// Closes a stream whose client has gone. Unknown streams are ignored.
     package func close(_ token: RequestToken) {
         waiting.remove(token)
-        streams[token] = nil
+        state.responses.free(token)
+        if let charge = streams.removeValue(forKey: token)?.charge { state.responses.release(charge) }
     }
 
     /// Returns the next chunk of a stream: encoded fields of a `RangeResponse`. Returns nil if no chunk is complete.
@@ -102,6 +105,8 @@ package final class RangeStreams: Component {
     package func nextChunk(_ token: RequestToken) -> (chunk: EncodedResponse, isLast: Bool)? {
         guard let stream = streams[token], stream.isChunkReady else { return nil }
         let isLast = stream.cursor.isDone
+        // The caller charges the chunk again when it sends it.
+        if let charge = stream.charge.take() { state.responses.release(charge) }
         let body = stream.takeChunk(maxRequestByteCount: state.settings.maxRequestByteCount)
         if isLast { close(token) } else { active.append(token) }
         var chunk = EncodedResponse(revision: stream.cursor.headerRevision, body: body)
@@ -156,12 +161,25 @@ package final class RangeStreams: Component {
             return
         }
         stream.isChunkReady = isDone || stream.remainingRecordCount <= 0
-        if stream.isChunkReady { return state.emit(.streamReady(token)) }
+        do throws(EtcdError) {
+            try state.responses.reserve(stream.cursor.size, for: token, pace: nil)
+        } catch {
+            throw .etcd(error)
+        }
+        if stream.isChunkReady { return announceChunk(stream, token) }
         let range = state.mvcc.pin(stream.cursor.take())
         state.emit(
             .read(
                 .rangeChunk(RangeJob(token: token, range: range, slice: budget, maxRecordCount: stream.maxRecordCount)))
         )
+    }
+
+    private func announceChunk(_ stream: Stream, _ token: RequestToken) {
+        state.responses.free(token)
+        if case let byteCount = stream.cursor.memoryByteCount, state.responses.isLarge(byteCount: byteCount, token) {
+            stream.charge = state.responses.chargeMessage(byteCount: byteCount, on: token)
+        }
+        state.emit(.streamReady(token))
     }
 
     /// Continues a stream after a job. The view is released, because the client may take any time to read the chunk.

@@ -11,8 +11,8 @@ internal import Primitives
 /// first slice ──> waiting ──> first job ──> waiting ──> further jobs
 /// ```
 /// Most transactions end with their first job, and do not wait for large transactions. Only one transaction is beyond
-/// its first job, because its memory has no limit. A transaction waits without a view or a partial response, and then
-/// starts again.
+/// its first job, and only while earlier responses leave room in `ResponseBudget`. A transaction waits without a view
+/// or a partial response, and then starts again.
 final class ReadOnlyTxns: Component {
     /// Transactions whose jobs run one after another.
     private struct Lane {
@@ -57,12 +57,13 @@ final class ReadOnlyTxns: Component {
     func read(_ job: TxnJob, _ error: MVCCError?) {
         assertAlways(self[job.stage].hasJob, "a job belongs to its lane")
         self[job.stage].hasJob = false
+        state.responses.free(job.token)
         guard pending[job.token] != nil else { return state.mvcc.release(job.txn) }
         if let error {
             respond(job.token, .failure(error.etcdError))
-        } else if let response = job.txn.cursor.response {
-            respond(job.token, .success(response))
-        } else if job.stage == .large || large.isFree {
+        } else if job.txn.cursor.isDone {
+            return respond(job)
+        } else if job.stage == .large || large.isFree && hasBudget {
             return run(TxnJob(token: job.token, txn: job.txn, slice: job.slice, stage: .large))
         } else {
             reached(.nodeLongTxnWaited)
@@ -71,12 +72,15 @@ final class ReadOnlyTxns: Component {
         state.mvcc.release(job.txn)
     }
 
-    var nextDeadline: UInt64 { new.canStart || large.canStart ? 0 : .max }
+    private var hasBudget: Bool { state.responses.hasRoom(.transactions) }
+    private var canStartLarge: Bool { large.canStart && hasBudget }
+
+    var nextDeadline: UInt64 { new.canStart || canStartLarge ? 0 : .max }
 
     /// Starts at most one transaction of each lane. The first slices of all waiting transactions would block the loop.
     func step() {
         if new.canStart { startNext(.new) }
-        if large.canStart { startNext(.large) }
+        if canStartLarge { startNext(.large) }
     }
 
     private func startNext(_ stage: TxnJob.Stage) {
@@ -101,13 +105,30 @@ final class ReadOnlyTxns: Component {
     }
 
     private func job(_ cursor: consuming TxnCursor, _ token: RequestToken, _ stage: TxnJob.Stage) -> TxnJob {
-        TxnJob(token: token, txn: state.mvcc.pin(cursor), slice: state.settings.rangeSlice, stage: stage)
+        let txn = state.mvcc.pin(cursor)
+        txn.lender.minByteCount = state.responses.lendingByteCount(for: token)
+        return TxnJob(token: token, txn: txn, slice: state.settings.rangeSlice, stage: stage)
     }
 
     private func run(_ job: TxnJob) {
         assertAlways(!self[job.stage].hasJob, "a lane has one job at a time")
+        let size = ResponseBudget.Size(
+            byteCount: job.txn.cursor.bodyByteCount, memoryByteCount: job.txn.cursor.memoryByteCount)
+        do throws(EtcdError) {
+            try state.responses.reserve(size, for: job.token, pace: job.pace)
+        } catch {
+            respond(job.token, .failure(error))
+            return state.mvcc.release(job.txn)
+        }
         self[job.stage].hasJob = true
         state.emit(.read(.txn(job)))
+    }
+
+    private func respond(_ job: TxnJob) {
+        pending[job.token] = nil
+        state.mvcc.count(job.txn.cursor)
+        state.responses.respond(
+            job.token, job.txn.cursor.body, outline: job.txn.cursor.outline, view: job.txn.records, pace: job.pace)
     }
 
     private func respond(_ token: RequestToken, _ result: Result<EncodedResponse, EtcdError>) {

@@ -57,28 +57,6 @@ package final class Reads: Component {
     /// Drops a request that waits for its read index.
     func cancel(_ token: RequestToken) { pending.cancel(token) }
 
-    /// Computes the hash of the keys at a revision; 0 is the current one.
-    package func hashKV(revision: Int64, _ token: RequestToken) {
-        do throws(MVCCError) {
-            state.emit(.read(.hash(HashJob(token: token, kind: .keys(try state.mvcc.beginHashKV(revision: revision))))))
-        } catch {
-            state.reject(token, error.etcdError)
-        }
-    }
-
-    /// Computes the hash of the whole store.
-    package func hash(_ token: RequestToken) {
-        state.emit(.read(.hash(HashJob(token: token, kind: .backend(state.mvcc.beginHash())))))
-    }
-
-    /// Releases the view of a hash.
-    func hashed(_ job: HashJob) {
-        switch job.kind {
-        case .keys(let job): state.mvcc.release(job)
-        case .backend(let job): state.mvcc.release(job)
-        }
-    }
-
     // MARK: Read index
 
     /// Calls a closure once this member has applied all entries that are committed now, or has failed to. It has then

@@ -39,7 +39,7 @@ extension Node: PeerMember {
         members.promote(id, userToken: userToken, token)
     }
 
-    package func hashKV(revision: Int64, _ token: RequestToken) { reads.hashKV(revision: revision, token) }
+    package func hashKV(revision: Int64, _ token: RequestToken) { hashes.hashKV(revision: revision, token) }
 
     package func keepLeaseAliveForPeer(_ id: LeaseID, _ token: RequestToken) { leases.keepAliveForPeer(id, token) }
 

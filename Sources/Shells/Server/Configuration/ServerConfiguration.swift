@@ -98,7 +98,6 @@ public struct ServerConfiguration: Sendable {
     /// Settings of each gRPC server.
     var frontEnd: GRPCServerSettings {
         var settings = grpc
-        settings.maxUnreadByteCount /= max(1, frontEndCount)
         settings.maxRequestByteCount /= max(1, frontEndCount)
         settings.reportEviction = { [logger] address, byteCount in
             logger.warnInBackground(
@@ -108,14 +107,12 @@ public struct ServerConfiguration: Sendable {
         return settings
     }
 
-    /// Settings of the HTTP server for clients. Its requests may use half as much memory as those of gRPC, and its
-    /// responses as much.
+    /// Settings of the HTTP server for clients. Its requests may use half as much memory as those of gRPC.
     var clientHTTP: HTTPServerSettings {
         var settings = HTTPServerSettings()
         let leastByteCount = max(HTTPServerSettings.probes.maxBufferedByteCount, 2 * gateway.maxBodyByteCount)
         settings.maxBufferedByteCount = min(
             settings.maxBufferedByteCount, max(grpc.maxRequestByteCount / 2, leastByteCount))
-        settings.maxUnreadByteCount = grpc.maxUnreadByteCount
         // The buffers of a connection can reach 128 KiB outside these budgets.
         let connectionCount = max(HTTPServerSettings.probes.maxConnectionCount, grpc.maxRequestByteCount / (128 << 10))
         settings.maxConnectionCount = min(settings.maxConnectionCount, connectionCount)

@@ -11,8 +11,8 @@ extension ServerMetrics {
                 .counter, "martlet_core_locked_seconds_total", "CPU time under the lock that the front ends share.",
                 frontEnds.lockedNanoseconds.map { [MetricSample(Double($0) / 1e9, [])] } ?? []),
             .gauge(
-                "martlet_response_budget_used_bytes", "Memory for the responses to long ranges.",
-                node.longRanges.usedByteCount),
+                "martlet_response_budget_used_bytes", "Memory of the large responses that are being read or sent.",
+                node.responses.usedByteCount),
             .gauge(
                 "martlet_waiting_ranges", "The number of long ranges that wait for others.",
                 node.longRanges.waitingCount),

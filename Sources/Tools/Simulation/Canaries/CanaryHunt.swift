@@ -97,6 +97,10 @@ package struct CanaryHunt: Sendable {
             case .admissionKeepsCharges, .fullQueueRejectsAll, .spaceNeverCompacted,
                 .spaceNeverDisarmed:
                 Self(.overload, 10)
+            case .responsesExceedBudget, .streamsExceedBudget, .unreadResponsesStay: Self(.overload, 10)
+            case .lentViewsReleasedEarly: Self(.member, 60, "large-keys=1")
+            case .gatewayStreamsStall: Self(.member, 60)
+            case .frontEndsStayPaused: Self(.cluster, 10, "front-ends=2,watches=3")
             case .usageKeepsReplacedRecords: Self(.cluster, 10)
             case .shutdownKeepsLeadership, .shutdownKeepsStreams, .shutdownSkipsCommit: Self(.cluster, 10)
             case .shutdownWaitsForDisk:

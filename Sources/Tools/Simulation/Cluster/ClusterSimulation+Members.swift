@@ -25,7 +25,9 @@ extension ClusterSimulation {
         trace.add("start", [now], host.name)
         if Canary.storesOutdated.isChosen { host.restoreStore(nodeSettings(of: host).storePath) }
         do throws(NodeError) {
-            try host.start(nodeSettings(of: host), frontEndCount: settings.frontEndCount, now: now)
+            let gateway = SimulatedGateway.Share(
+                percent: settings.member.gatewayPercent, includesCertificates: settings.userRequestCount == 0)
+            try host.start(nodeSettings(of: host), frontEndCount: settings.frontEndCount, gateway: gateway, now: now)
         } catch {
             return try rejected(host, error)
         }
@@ -107,6 +109,7 @@ extension ClusterSimulation {
         if let fault = host.takeIgnoredFaults().first {
             throw SimulationFailure("rule 5: \(host.name) goes on after \(fault.operation) of \(fault.path) failed")
         }
+        try member.checkUnreadMessages()
         let node = member.node
         try committed.check(node)
         try restarts.check(node)

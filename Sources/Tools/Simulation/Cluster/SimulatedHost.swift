@@ -88,7 +88,7 @@ final class SimulatedHost {
     private var syncTime: UInt64
     private let installerTime: UInt64
     /// Completion time of each queue's current job, by actor number; `idle` if there is none.
-    private var completionTimes = InlineArray<5, UInt64>(repeating: SimulatedHost.idle) {
+    private var completionTimes = InlineArray<6, UInt64>(repeating: SimulatedHost.idle) {
         didSet { updateNextCompletion() }
     }
     private static let idle = UInt64.max
@@ -137,9 +137,12 @@ final class SimulatedHost {
     }
 
     /// Starts the member with the data on the disk.
-    func start(_ settings: NodeSettings, frontEndCount: Int, now: UInt64) throws(NodeError) {
+    func start(_ settings: NodeSettings, frontEndCount: Int, gateway: SimulatedGateway.Share, now: UInt64)
+        throws(NodeError)
+    {
         setClock(now)
-        let member = try SimulatedMember(disk: disk, clock: clock, settings: settings, frontEndCount: frontEndCount)
+        let member = try SimulatedMember(
+            disk: disk, clock: clock, settings: settings, frontEndCount: frontEndCount, gateway: gateway)
         self.member = member
         startCount += 1
         id = member.node.memberID
@@ -274,7 +277,7 @@ final class SimulatedHost {
             noteDisk(.store, member, now: now)
             hasActed = true
         }
-        for actor in [SimulatedMember.Actor.log, .reader, .installer, .passwords]
+        for actor in [SimulatedMember.Actor.log, .reader, .installer, .passwords, .clients]
         where take(actor, completedBy: now, &ran) {
             _ = disk.takeTriggeredFaults()
             let attempted = actor == .log ? member.nextBatch : nil
@@ -368,7 +371,7 @@ final class SimulatedHost {
             case .store: syncTime / 4 + 1
             case .reader: 2_000_000
             case .installer: installerTime
-            case .passwords: 100_000_000
+            case .passwords, .clients: 100_000_000
             }
         return (1000 + latencies.next() % most) * factor
     }

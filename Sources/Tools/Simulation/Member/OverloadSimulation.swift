@@ -1,14 +1,16 @@
 internal import ClientAPI
 internal import Environment
 internal import EtcdMessages
+internal import MVCC
 internal import Node
 internal import Primitives
 internal import RaftStorage
 internal import SimulatedPlatform
+internal import Store
 
 /// A member whose log syncs once per round, while a greedy client fills its capacity and its quota. No operator helps.
 ///
-/// Each client writes increasing numbers to its own key. The rules:
+/// Each client writes increasing numbers to its own key, and `ReadFlood` sends the other kinds of requests. The rules:
 /// * No acknowledged write is lost, and no write that was rejected because of overload is executed.
 /// * The other clients are never rejected because of overload, and wait only a few rounds.
 /// * Every client can write again soon after the space has run out.
@@ -22,19 +24,26 @@ struct OverloadSimulation {
     private let settings: OverloadRun.Settings
     private var entropy: SeededEntropy
     private var member: SimulatedMember
+    private var reads: ReadFlood
     private var round = 0
     private var lastNumber: UInt64 = 0
     private var pending: [CallNumber: (client: Int, round: Int)] = [:]
     /// The last acknowledged write of each client.
-    private var acknowledged: [(number: UInt64, round: Int)]
+    private var acknowledged: [(number: UInt64, revision: Int64, round: Int)]
     private var rejected: Set<UInt64> = []
     private var counts: [String: Int] = [:]
 
     init(seed: UInt64, settings: OverloadRun.Settings) throws(SimulationFailure) {
         self.settings = settings
         entropy = SeededEntropy(seed: ~seed)
-        acknowledged = Array(repeating: (0, 0), count: 1 + settings.clientCount)
+        acknowledged = Array(repeating: (0, 0, 0), count: 1 + settings.clientCount)
         member = try Self.start(SimulatedDisk(), SimulatedClock(unixNanoseconds: 1_700_000_000_000_000_000), settings)
+        reads = ReadFlood(requestCount: settings.readFloodCount, entropy: entropy.split())
+        for put in ReadFlood.records {
+            member.call(.put, put, CallNumber(rawValue: 0))
+            while let actor = member.runnableActors.first { member.run(actor) }
+        }
+        _ = member.takeResults()
     }
 
     private static func start(_ disk: SimulatedDisk, _ clock: SimulatedClock, _ settings: OverloadRun.Settings)
@@ -46,11 +55,19 @@ struct OverloadSimulation {
         )
         (node.space.reservePercent, node.space.countsUsedSpace) = (settings.reservePercent, settings.reservePercent > 0)
         (node.space.retainedRevisionCount, node.space.defragmentationPercent, node.space.disarmsAlarm) = (20, 30, true)
+        node.rangeSlice.byteCount = 1000
+        node.responses.maxByteCount = settings.responseByteCount
+        node.responses.pacedByteCount = settings.responseByteCount / 4
+        node.responses.amplifiedByteCount = settings.responseByteCount / 4
+        node.responses.minByteCount = 2000
+        node.responses.readNanoseconds = 2 * roundNanoseconds
+        node.responses.loanNanoseconds = 10 * roundNanoseconds
         var services = EtcdServicesSettings()
         services.capacityByteCount = settings.capacityByteCount
         do throws(NodeError) {
             let member = try SimulatedMember(
-                disk: disk, clock: clock, settings: node, frontEndCount: settings.frontEndCount, services: services)
+                disk: disk, clock: clock, settings: node, frontEndCount: settings.frontEndCount,
+                gateway: .init(percent: settings.gatewayPercent), services: services)
             member.settle()
             return member
         } catch {
@@ -67,18 +84,21 @@ struct OverloadSimulation {
             where !pending.values.contains(where: { $0.client == client }) {
                 put(client, byteCount: 0)
             }
+            reads.send(to: member, round: round)
             member.advance(nanoseconds: Self.roundNanoseconds)
             if member.savesSnapshotNext { member.run(.log) }
-            for actor in member.runnableActors { member.run(actor) }
+            for actor in member.runnableActors where actor != .clients { member.run(actor) }
+            for _ in 0..<100 where member.isRunnable(.reader) { member.run(.reader) }
             for _ in 0..<entropy.below(100) where member.isRunnable(.store) { member.run(.store) }
             try checkResults()
+            try reads.check(member, round: round)
             if crashes.contains(round) { try crash() }
             round += 1
         }
         return RunOutcome(
             traceHash: trace.hash, virtualNanoseconds: member.clock.monotonicNanoseconds(), leastNanoseconds: 0,
             operationCount: Int(lastNumber),
-            faultCounts: ["crash": crashes.count], counts: counts)
+            faultCounts: ["crash": crashes.count], counts: counts.merging(reads.counts, uniquingKeysWith: +))
     }
 
     private mutating func put(_ client: Int, byteCount: Int) {
@@ -93,13 +113,16 @@ struct OverloadSimulation {
 
     private mutating func checkResults() throws(SimulationFailure) {
         for (number, result) in member.takeResults() {
+            if try reads.check(number, result, round: round) { continue }
             guard let client = pending.removeValue(forKey: number)?.client else {
                 throw SimulationFailure("a second response")
             }
             trace.add("result", [UInt64(round), number.rawValue], "round \(round), client \(client): \(result)")
             switch result {
-            case .success:
-                acknowledged[client] = (number.rawValue, round)
+            case .success(let response):
+                if response.revision > acknowledged[client].revision {
+                    acknowledged[client] = (number.rawValue, response.revision, round)
+                }
                 counts["acknowledged writes", default: 0] += 1
             case .failure(.overloaded) where client == Self.greedyClient:
                 rejected.insert(number.rawValue)
@@ -114,22 +137,23 @@ struct OverloadSimulation {
         }) {
             throw SimulationFailure("a client waits for too long")
         }
-        if acknowledged.contains(where: { round - $0.round > Self.maxRoundCountWithoutSpace }) {
-            throw SimulationFailure("a client cannot write for too long")
+        if let client = acknowledged.firstIndex(where: { round - $0.round > Self.maxRoundCountWithoutSpace }) {
+            let store = member.node.store
+            throw SimulationFailure(
+                "client \(client) cannot write for too long; \(store.sizeInUseByteCount) of \(store.sizeByteCount) bytes are in use, with \(store.openViewCount) views"
+            )
         }
     }
 
     private mutating func crash() throws(SimulationFailure) {
         member = try Self.start(member.disk.crashClone(.loseAllUnsynced, entropy: &entropy), member.clock, settings)
         pending = [:]
+        reads.crashed(round: round)
         for (client, write) in acknowledged.enumerated() {
-            var request = RangeRequest()
-            request.key = Bytes(text: "\(client)")
-            member.call(.range, request, CallNumber(rawValue: 0))
-            let stored = (try? member.takeResults().first.map { try RangeResponse(decoding: $0.result.get().body) })?
-                .kvs.first
-            let number = stored.flatMap { UInt64(bigEndianBytes: Bytes($0.value.prefix(8))) } ?? 0
-            guard number >= write.number, !rejected.contains(number) else {
+            let record = member.record(of: Bytes(text: "\(client)"))
+            let number = record.flatMap { UInt64(bigEndianBytes: Bytes($0.value.prefix(8))) } ?? 0
+            // Writes through the gateway and through gRPC wait in different queues, so only revisions have an order.
+            guard number == write.number || record?.modRevision ?? 0 > write.revision, !rejected.contains(number) else {
                 throw SimulationFailure(
                     "the key of client \(client) has write \(number) after write \(write.number) was acknowledged")
             }

@@ -11,7 +11,9 @@ struct Recovery {
 
     init(disk: SimulatedDisk, clock: SimulatedClock, settings: SimulationSettings) throws(SimulationFailure) {
         do throws(NodeError) {
-            member = try SimulatedMember(disk: disk, clock: clock, settings: settings.nodeSettings())
+            member = try SimulatedMember(
+                disk: disk, clock: clock, settings: settings.nodeSettings(),
+                gateway: .init(percent: settings.gatewayPercent))
         } catch {
             throw SimulationFailure("the member does not start again: \(error)")
         }

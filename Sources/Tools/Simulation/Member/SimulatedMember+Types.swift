@@ -7,6 +7,8 @@ extension SimulatedMember {
     /// The queues of a member.
     enum Actor: Int, CaseIterable {
         case log, store, reader, installer, passwords
+        /// The clients read the large messages that the transport holds.
+        case clients
     }
 
     /// Messages, snapshots and requests for other members.

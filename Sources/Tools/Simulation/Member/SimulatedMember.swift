@@ -24,7 +24,7 @@ final class SimulatedMember {
     private let replica: Replica
     /// Only read, by checkers and for the choice of faults. All input passes through `replica`.
     let node: Node
-    private let transport: SimulatedTransport
+    let transport: SimulatedTransport
     /// Nil if the transport calls the services directly.
     private let frontEnds: SimulatedFrontEnds?
     private let writer: WALWriter
@@ -37,8 +37,8 @@ final class SimulatedMember {
     private let releases = JobResults()
     private var installerJobs: [InstallJob] = []
     private var passwordJobs: [PasswordJob] = []
-    private let healthResponses = HTTPResponses()
-    private let peerResponses = HTTPResponses()
+    let healthResponses = HTTPResponses()
+    let peerResponses = HTTPResponses()
     /// Revocations that have not been taken yet.
     private var revocations: [Revocation] = []
     private var lateTransactions: [(index: UInt64, txn: TxnRequest)] = []
@@ -61,6 +61,7 @@ final class SimulatedMember {
     /// Starts a member on a disk, as a new process does.
     init(
         disk: SimulatedDisk, clock: SimulatedClock, settings: NodeSettings, frontEndCount: Int = 1,
+        gateway: SimulatedGateway.Share = .init(),
         services: EtcdServicesSettings = EtcdServicesSettings()
     ) throws(NodeError) {
         self.disk = disk
@@ -72,7 +73,7 @@ final class SimulatedMember {
             unixNanoseconds: clock.unixNanoseconds())
         node = opened.node
         writer = opened.writer
-        transport = SimulatedTransport(clock: clock)
+        transport = SimulatedTransport(clock: clock, gateway: gateway)
         frontEnds =
             frontEndCount > 1
             ? SimulatedFrontEnds(count: frontEndCount, transport: transport, seed: clock.monotonicNanoseconds()) : nil
@@ -83,7 +84,9 @@ final class SimulatedMember {
         replica = Replica(
             node: opened.node,
             services: EtcdServices(
-                node: opened.node, transport: calls, certificates: calls, settings: serviceSettings),
+                node: opened.node,
+                transports: Transports(grpc: calls, certificates: calls, gateway: transport.gateway?.transport),
+                settings: serviceSettings, post: { [releases] in releases.add($0) }),
             monitoring: MonitoringAPI(member: opened.node, scrape: { _ in { [] } }))
         // The backend file must be valid at every start, whatever happened before.
         do throws(StoreError) {
@@ -114,6 +117,7 @@ final class SimulatedMember {
         case .reader: !reads.isEmpty
         case .installer: !installerJobs.isEmpty
         case .passwords: !passwordJobs.isEmpty
+        case .clients: !transport.unread.isEmpty
         }
     }
 
@@ -141,6 +145,7 @@ final class SimulatedMember {
         case .passwords:
             var entropy = SeededEntropy(seed: clock.monotonicNanoseconds())
             complete(passwordJobs.removeFirst().run(hasher: SimulatedPasswordHasher(), entropy: &entropy))
+        case .clients: transport.unread.read { _ in true }
         }
         takeEffects()
         return written
@@ -226,93 +231,6 @@ final class SimulatedMember {
         defer { appliedEntries = [] }
         return appliedEntries
     }
-
-    // MARK: Clients
-
-    /// Starts a client's call. The result is returned by `takeResults`, `takeSnapshots` or `read`.
-    ///
-    /// - Returns: Request ID of the log entry that the member proposed for the call; nil if it proposed none.
-    @discardableResult
-    func call(
-        _ method: EtcdMethod, _ request: some EtcdMessage, _ number: CallNumber,
-        as sender: CallSender = .administrator
-    ) -> UInt64? {
-        // A read index also takes a request ID, so a new ID alone shows no proposal.
-        let pendingCount = node.proposals.pendingCount
-        transport.start(method, number, request.encoded(), as: sender)
-        while deliverCalls() {}
-        let requestID = node.proposals.pendingCount > pendingCount ? node.proposals.lastRequestID : nil
-        takeEffects()
-        return requestID
-    }
-
-    /// Opens a stream without sending a message.
-    func openStream(_ method: EtcdMethod, _ number: CallNumber) {
-        transport.start(method, number)
-        takeEffects()
-    }
-
-    /// Sends a message on a stream.
-    func send(_ message: some EtcdMessage, on number: CallNumber) {
-        transport.send(message.encoded(), on: number)
-        takeEffects()
-    }
-
-    /// Reads the next message of a stream; nil if there is none yet.
-    func read(_ number: CallNumber) -> (message: EncodedResponse, isLast: Bool)? {
-        guard let message = transport.read(number) else { return nil }
-        takeEffects()
-        return message
-    }
-
-    /// Cancels a call. A proposed change may still be applied.
-    func cancel(_ number: CallNumber) {
-        transport.cancel(number)
-        takeEffects()
-    }
-
-    /// Returns the results of calls since the last call of this function, in order.
-    func takeResults() -> [SimulatedTransport.Result] { transport.takeResults() }
-
-    /// Returns the snapshots that clients began to receive since the last call.
-    func takeStartedSnapshots() -> [CallNumber] { transport.takeStartedSnapshots() }
-
-    /// Returns the snapshots that clients received completely since the last call.
-    func takeSnapshots() -> [(number: CallNumber, bytes: Bytes)] { transport.takeSnapshots() }
-
-    /// Returns the streams with a message that arrived since the last call.
-    func takeReadyStreams() -> [CallNumber] { transport.takeReadyStreams() }
-
-    /// Starts a request for the member's health, as a monitoring system does. `takeHealthResponses` returns the
-    /// response.
-    func requestHealth(_ number: CallNumber) {
-        let responses = healthResponses
-        let request = HTTPRequest(method: "GET", path: "/health")
-        handle(.monitoring(HTTPCall(request) { responses.add(number.rawValue, $0()) }))
-    }
-
-    /// Returns the responses to health requests since the last call.
-    func takeHealthResponses() -> [(number: UInt64, response: HTTPResponse)] { healthResponses.takeAll() }
-
-    // MARK: Peer requests
-
-    /// Handles a request of another member, as the peer port does. `takePeerResponses` returns the response.
-    func receive(_ request: HTTPRequest, _ number: UInt64) {
-        let cluster = node.applier.cluster
-        let directory = PeerDirectory(
-            members: Set(cluster.members.map(\.id)).subtracting([node.memberID]), removed: Set(cluster.removedMembers))
-        switch PeerRouter.route(request, node.peerIdentity, directory).action {
-        case .respond(let response): peerResponses.add(number, response)
-        case .callCore:
-            let responses = peerResponses
-            handle(.peer(.call(HTTPCall(request) { responses.add(number, $0()) })))
-        case .receiveMessage, .receiveSnapshot, .sendStream, .reportTime:
-            unreachable("Raft's messages do not use HTTP requests here")
-        }
-    }
-
-    /// Returns the responses to other members since the last call.
-    func takePeerResponses() -> [(number: UInt64, response: HTTPResponse)] { peerResponses.takeAll() }
 
     // MARK: Output
 
@@ -402,11 +320,14 @@ final class SimulatedMember {
     }
 
     /// Advances the calls of clients. Returns false if there was nothing to do.
-    private func deliverCalls() -> Bool { frontEnds?.step(replica.services) ?? transport.deliver(to: replica.services) }
+    func deliverCalls() -> Bool {
+        (frontEnds?.step(replica.services) ?? transport.deliver(to: replica.services))
+            || transport.gateway?.step(replica.services) == true
+    }
 
-    private func takeEffects() {
+    func takeEffects() {
         repeat { takeNodeEffects() } while deliverCalls() || releases.deliver(to: replica) || reportDrained()
-        if isRunning, transport.isDraining { shutdown.stepped(hasStreams: transport.hasStreams) }
+        if isRunning, transport.isDraining { shutdown.stepped(hasStreams: transport.hasEndlessStreams) }
     }
 
     /// Notifies the core once the last call has ended during a shutdown. Returns false if there was nothing to report.
@@ -455,7 +376,6 @@ extension SimulatedMember: ReplicaEnvironment {
     func run(_ job: BackupJob) { unreachable("no simulation enables backups") }
     func run(_ job: PasswordJob) { passwordJobs.append(job) }
     func run(_ job: InstallJob) { installerJobs.append(job) }
-    func completion(_ result: JobResult) -> @Sendable () -> Void { { [releases] in releases.add(result) } }
     func send(_ messages: [RaftMessage]) { outgoing.messages += messages }
 
     func sendSnapshot(_ snapshot: StoreSnapshot, _ message: RaftMessage, to member: MemberID, _ token: RequestToken) {

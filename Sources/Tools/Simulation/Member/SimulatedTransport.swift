@@ -17,6 +17,7 @@ final class SimulatedTransport: CallTransport {
         let number: CallNumber
         let method: EtcdMethod
         let sender: CallSender
+        let usesGateway: Bool
         /// Messages of the client that the member has not received yet.
         var requests: Deque<Bytes> = []
         var isPaused = false
@@ -37,6 +38,12 @@ final class SimulatedTransport: CallTransport {
         case halfClosed(CallID)
         case read(CallID)
         case cancelled(CallID)
+
+        var call: CallID {
+            switch self {
+            case .opened(let id), .request(let id), .halfClosed(let id), .read(let id), .cancelled(let id): id
+            }
+        }
     }
 
     private let clock: SimulatedClock
@@ -51,9 +58,13 @@ final class SimulatedTransport: CallTransport {
     private var readyStreams: [CallNumber] = []
     /// True if new calls are rejected, because the member shuts down.
     var isDraining = false
+    var unread = UnreadMessages()
+    /// Nil if all clients use gRPC.
+    private(set) var gateway: SimulatedGateway?
 
-    init(clock: SimulatedClock) {
+    init(clock: SimulatedClock, gateway share: SimulatedGateway.Share) {
         self.clock = clock
+        if share.percent > 0 { gateway = SimulatedGateway(share, clients: self) }
     }
 
     // MARK: Clients
@@ -66,7 +77,9 @@ final class SimulatedTransport: CallTransport {
         let slot = freeSlots.popLast() ?? slots.count
         if slot == slots.count { slots.append((0, nil)) }
         slots[slot].call = Call(
-            number: number, method: method, sender: sender, requests: message.map { [$0] } ?? [])
+            number: number, method: method, sender: sender,
+            usesGateway: gateway?.serves(method, number, sender) == true,
+            requests: message.map { [$0] } ?? [])
         let id = CallID(index: UInt32(slot), generation: slots[slot].generation)
         ids[number] = id
         events.append(.opened(id))
@@ -122,12 +135,19 @@ final class SimulatedTransport: CallTransport {
 
     // MARK: Member
 
-    var hasStreams: Bool { openCalls.contains { self[$0]?.method.kind != .unary } }
+    /// True if a stream without an end of its own is open.
+    var hasEndlessStreams: Bool { openCalls.contains { self[$0]?.method.isEndless == true } }
 
     /// Passes all events to the member. Returns false if there were none.
     func deliver(to handler: some CallHandler) -> Bool {
         if events.isEmpty { return false }
-        while let event = events.popFirst() { deliver(event, to: handler) }
+        while let event = events.popFirst() {
+            if let gateway, self[event.call]?.usesGateway == true {
+                deliver(event, to: gateway)
+            } else {
+                deliver(event, to: handler)
+            }
+        }
         return true
     }
 
@@ -202,6 +222,16 @@ final class SimulatedTransport: CallTransport {
         results.append((call.number, .success(Self.response(header: prefix, body))))
         end(id)
     }
+
+    func respond(to id: CallID, prefix: RawSpan, body: LargeBody) {
+        if self[id] != nil { respond(to: id, prefix: prefix, body: unread.add(body, isStream: false, of: id)) }
+    }
+
+    func send(_ id: CallID, prefix: RawSpan, body: LargeBody) {
+        if self[id] != nil { send(id, prefix: prefix, body: unread.add(body, isStream: true, of: id)) }
+    }
+
+    func discard(_ id: CallID) { unread.read { $0 == id } }
 
     func fail(_ id: CallID, _ error: EtcdError) {
         guard let call = self[id] else { return }

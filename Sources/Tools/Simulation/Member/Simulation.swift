@@ -70,7 +70,9 @@ package final class Simulation {
         on disk: SimulatedDisk, _ clock: SimulatedClock, _ settings: SimulationSettings
     ) throws(SimulationFailure) -> SimulatedMember {
         do throws(NodeError) {
-            return try SimulatedMember(disk: disk, clock: clock, settings: settings.nodeSettings())
+            return try SimulatedMember(
+                disk: disk, clock: clock, settings: settings.nodeSettings(),
+                gateway: .init(percent: settings.gatewayPercent))
         } catch {
             throw SimulationFailure("the member does not start: \(error)")
         }
@@ -148,6 +150,7 @@ package final class Simulation {
         }
         try takeReplies()
         try takeSnapshots()
+        try member.checkUnreadMessages()
     }
 
     /// Returns a random queue with work. Sometimes returns nil, so that time passes while work is pending.

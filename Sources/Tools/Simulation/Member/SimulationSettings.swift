@@ -53,6 +53,8 @@ package struct SimulationSettings: Equatable, Sendable {
     }
     /// Percentage of requests that are defragmentations or snapshots.
     package var maintenancePercent = 0
+    /// Percentage of calls that use the JSON gateway.
+    package var gatewayPercent = 0
 
     package init() {}
 
@@ -82,6 +84,7 @@ package struct SimulationSettings: Equatable, Sendable {
         maintenancePercent = entropy.below(8)
         mix.transaction = entropy.below(3) == 0 ? 0 : 1 + entropy.below(25)
         if entropy.below(4) == 0 { largeKeyCount = 1 + entropy.below(5) }
+        if entropy.below(4) == 0 { gatewayPercent = 1 + entropy.below(50) }
     }
 
     func nodeSettings() -> NodeSettings {
@@ -98,8 +101,9 @@ package struct SimulationSettings: Equatable, Sendable {
         settings.compactionSliceCount = largeKeyCount
         settings.indexFileRecordCount = Int64(largeKeyCount)
         settings.indexFileIntervalNanoseconds = 3 * commitIntervalNanoseconds
-        settings.lendingByteCount = 30
-        settings.responseByteCount = 1000
+        settings.responses.lendingByteCount = 30
+        settings.responses.minByteCount = 200
+        settings.responses.pacedByteCount = 1000
         settings.watches.jobSliceCount = 3
         return settings
     }

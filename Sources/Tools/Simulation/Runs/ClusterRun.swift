@@ -139,6 +139,7 @@ extension ClusterSettings: DrawnSettings {
             .init("commit-changes", \.member.commitChangeCount),
             .init("commit-nanoseconds", \.member.commitIntervalNanoseconds),
             .init("large-keys", \.member.largeKeyCount),
+            .init("gateway-percent", \.member.gatewayPercent, smallest: 0),
             .init("front-ends", \.frontEndCount),
             .init("compaction-batch", \.member.compactionBatchCount),
             .init("segment-bytes", \.member.segmentByteCount),

@@ -55,6 +55,7 @@ extension SimulationSettings: DrawnSettings {
             .init("snapshot-entries", \.snapshotEntryCount),
             .init("commit-changes", \.commitChangeCount),
             .init("commit-nanoseconds", \.commitIntervalNanoseconds),
+            .init("gateway-percent", \.gatewayPercent, smallest: 0),
             .init("large-keys", \.largeKeyCount),
             .init("compaction-batch", \.compactionBatchCount),
             .init("segment-bytes", \.segmentByteCount),

@@ -16,6 +16,10 @@ package enum OverloadRun: SeededRun {
         /// alarms.
         var reservePercent: Int
         var frontEndCount: Int
+        var gatewayPercent: Int
+        /// Number of requests for records in each round of a burst, and the budget for their responses.
+        var readFloodCount: Int
+        var responseByteCount: Int
 
         package init(seed: UInt64) {
             var entropy = SeededEntropy(seed: seed)
@@ -26,6 +30,9 @@ package enum OverloadRun: SeededRun {
             quotaByteCount = 3_000_000 + entropy.below(1_000_000)
             reservePercent = 50 * entropy.below(2)
             frontEndCount = 1 + entropy.below(3)
+            gatewayPercent = [0, 10][entropy.below(2)]
+            readFloodCount = 1 + entropy.below(6)
+            responseByteCount = 120_000 + entropy.below(200_000)
         }
 
         package static var fields: [SettingField<Self>] {
@@ -34,6 +41,9 @@ package enum OverloadRun: SeededRun {
                 .init("clients", \.clientCount, smallest: 1), .init("flood", \.floodCount, smallest: 0),
                 .init("capacity-bytes", \.capacityByteCount), .init("quota-bytes", \.quotaByteCount),
                 .init("reserve-percent", \.reservePercent), .init("front-ends", \.frontEndCount),
+                .init("gateway-percent", \.gatewayPercent, smallest: 0),
+                .init("read-flood", \.readFloodCount, smallest: 0),
+                .init("response-bytes", \.responseByteCount),
             ]
         }
     }

@@ -1,0 +1,397 @@
+internal import DequeModule
+package import EtcdMessages
+internal import HeapModule
+package import Primitives
+internal import Store
+
+/// The limits of `ResponseBudget`.
+package struct ResponseSettings: Sendable {
+    /// Maximum memory in bytes of all responses.
+    package var maxByteCount = 1 << 30
+    /// Memory in bytes of the long ranges above which further ones wait, and the same for long transactions.
+    package var pacedByteCount = 256 << 20
+    /// Maximum memory in bytes of a transaction whose response is longer than all stored records together.
+    package var amplifiedByteCount = 256 << 20
+    /// Memory in bytes from which on a response is charged. The transports limit the number of smaller responses.
+    package var minByteCount = 16 << 10
+    /// Minimum length in bytes of a record that a long read sends without copying it.
+    package var lendingByteCount = 2048
+    /// Time in nanoseconds that a client has to read any response, and the additional time for each byte.
+    package var readNanoseconds: UInt64 = 5_000_000_000
+    package var nanosecondsPerByte: UInt64 = 1000
+    /// Further time in nanoseconds for which a response may pin a view, whose pages the store cannot reuse.
+    package var loanNanoseconds: UInt64 = 300_000_000_000
+
+    package init() {}
+
+    /// Creates the limits for a machine or a container with this much memory.
+    package init(memoryByteCount: Int) {
+        maxByteCount = memoryByteCount / 4
+        pacedByteCount = min(pacedByteCount, memoryByteCount / 16)
+        amplifiedByteCount = pacedByteCount
+    }
+}
+
+/// A response that is charged to the budget until the transport releases it.
+package struct LargeResponse {
+    package let charge: ResponseBudget.ChargeID
+    /// The header's values. Its body has at least the numbers of the response, for the log of slow requests.
+    package let outline: EncodedResponse
+    /// The encoded fields after the header.
+    package let body: SplicedBytes
+}
+
+/// Limits the memory of the responses to clients, from the first record that is read to the last byte that is sent
+/// (docs/overload.md).
+///
+/// ```
+///  reserved ──> recent ──> late ──> overdue ──> discarded: its memory or its view is needed
+///  (being read)    └─────────┴─────────┴───────────┴─────> released by the transport
+/// ```
+/// Long reads wait for each other, so that they normally use only a small part of the budget. A unary response that
+/// does not fit is replaced by an error. A stream waits instead, and its message is charged after it was built. The
+/// total can therefore exceed the limit by one message.
+package final class ResponseBudget: Component {
+    /// Identifies a message that is not sent yet.
+    package struct ChargeID: Hashable, Comparable, Sendable {
+        fileprivate let number: UInt64
+
+        package static func < (left: Self, right: Self) -> Bool { left.number < right.number }
+    }
+
+    /// The kinds of long reads. Each waits only for reads of its own kind.
+    enum Pace: Int, CaseIterable {
+        case ranges, transactions
+    }
+
+    /// The length of a response, and the memory that it needs without its lent records, in bytes.
+    struct Size {
+        let byteCount: Int
+        let memoryByteCount: Int
+    }
+
+    private struct Reservation {
+        let byteCount: Int
+        let pace: Pace?
+        /// The memory that the read can have after its next job, in bytes.
+        let expectedByteCount: Int
+    }
+
+    private struct Charge {
+        enum Phase {
+            /// Delays further long reads.
+            case recent
+            /// Is still protected, because it is long.
+            case late
+            /// Can be replaced by a new response.
+            case overdue
+            /// Needs no memory, because the transport drops it.
+            case discarded
+        }
+
+        let token: RequestToken
+        var byteCount: Int
+        var phase = Phase.recent
+        let pace: Pace?
+        /// The view that contains the lent records; nil if there are none.
+        let view: RecordReader?
+        /// Duration of the phase `late` in nanoseconds.
+        let transferNanoseconds: UInt64
+    }
+
+    private struct Timer: Comparable {
+        let time: UInt64
+        let id: ChargeID
+
+        static func < (left: Self, right: Self) -> Bool { (left.time, left.id) < (right.time, right.id) }
+    }
+
+    /// Maximum length of a message in bytes (etcd v3.6 `server/etcdserver/api/v3rpc/grpc.go`, `maxSendBytes`), less the
+    /// header.
+    private static let maxMessageByteCount = Int(Int32.max) - 64
+    /// Memory per byte of a response while the gateway converts it, which it does for one at a time: the response, a
+    /// joined copy, and two copies of the longer JSON, not all at once.
+    private static let gatewayFactor = 4
+    /// Maximum number of waiting streams that continue per step.
+    private static let maxResumedCount = 64
+
+    private unowned let state: NodeState
+    private let settings: ResponseSettings
+    private var reservations: [RequestToken: Reservation] = [:]
+    private var charges: [ChargeID: Charge] = [:]
+    private var lastID = ChargeID(number: 0)
+    /// The ends of the charges' phases, and the overdue charges from the oldest on. Both can contain released charges.
+    private var timers = Heap<Timer>()
+    private var overdue = Deque<ChargeID>()
+    /// The streams that wait for memory, and their order. The queue can contain ended streams.
+    private var waitingStreams = Set<RequestToken>()
+    private var streamQueue = Deque<RequestToken>()
+
+    /// The memory of all reservations and charges in bytes.
+    package private(set) var usedByteCount = 0
+    private var overdueByteCount = 0
+    /// The expected memory of the reservations, and that of the recent charges, by the raw value of their `Pace`.
+    private var readingByteCounts = Pace.allCases.map { _ in 0 }
+    private var sendingByteCounts = Pace.allCases.map { _ in 0 }
+    /// Number of views whose charges are no longer recent.
+    private var oldViewCount = 0
+
+    init(_ state: NodeState) {
+        self.state = state
+        settings = state.settings.responses
+    }
+
+    /// Returns the charge for a response in bytes. The gateway later reports the actual length of its JSON.
+    private func memory(of size: Size, _ token: RequestToken) -> Int {
+        token.isGateway ? max(size.memoryByteCount, size.byteCount * 3 / 2) : size.memoryByteCount
+    }
+
+    /// Returns the greatest memory that a response needs at any time, in bytes.
+    private func peakMemory(of size: Size, _ token: RequestToken) -> Int {
+        token.isGateway ? max(size.memoryByteCount, size.byteCount * Self.gatewayFactor) : size.memoryByteCount
+    }
+
+    /// Returns whether a message with this length in bytes must be charged.
+    package func isLarge(byteCount: Int, _ token: RequestToken) -> Bool {
+        peakMemory(of: Size(byteCount: byteCount, memoryByteCount: byteCount), token) >= settings.minByteCount
+            && token.requester == .call
+    }
+
+    // MARK: Long reads
+
+    /// Returns whether a further long read may start.
+    func hasRoom(_ pace: Pace) -> Bool {
+        readingByteCounts[pace.rawValue] + sendingByteCounts[pace.rawValue] <= settings.pacedByteCount
+    }
+
+    /// Returns whether a response of this kind is being sent to a client that may still read it.
+    func isSending(_ pace: Pace) -> Bool { sendingByteCounts[pace.rawValue] > 0 }
+
+    /// Returns the minimum length in bytes of the records that a read which starts now may lend to its response.
+    func lendingByteCount(for token: RequestToken) -> Int {
+        // Clients that do not read could otherwise pin one state of the file after another, and make it grow.
+        guard oldViewCount == 0, token.requester == .call, !token.isGateway else { return .max }
+        return settings.lendingByteCount
+    }
+
+    /// Sets the memory of a response that is being read. The previous amount is freed, even if the new one is rejected.
+    ///
+    /// - Parameter growth: Maximum number of bytes that the next job adds.
+    /// - Throws: `responseTooLarge` or `unreadResponses`.
+    func reserve(_ size: Size, growth: Int = 0, for token: RequestToken, pace: Pace?) throws(EtcdError) {
+        free(token)
+        let byteCount = try admit(size, token, pace: pace)
+        let reservation = Reservation(byteCount: byteCount, pace: pace, expectedByteCount: byteCount + growth)
+        reservations[token] = reservation
+        count(reservation, sign: 1)
+    }
+
+    /// Frees the reservation of a read, if it has one.
+    func free(_ token: RequestToken) {
+        if let reservation = reservations.removeValue(forKey: token) { count(reservation, sign: -1) }
+    }
+
+    /// Returns the memory of a response in bytes, after making room for it.
+    private func admit(_ size: Size, _ token: RequestToken, pace: Pace?) throws(EtcdError) -> Int {
+        let (byteCount, peak) = (memory(of: size, token), peakMemory(of: size, token))
+        let isAmplified =
+            pace == .transactions && peak > settings.amplifiedByteCount && size.byteCount > storedByteCount
+        guard size.byteCount <= Self.maxMessageByteCount, peak <= settings.maxByteCount, !isAmplified else {
+            reached(.responseTooLarge)
+            throw .responseTooLarge
+        }
+        guard makeRoom(for: byteCount) || Canary.responsesExceedBudget.isChosen else {
+            reached(.responseRejected)
+            throw .unreadResponses
+        }
+        return byteCount
+    }
+
+    /// An upper bound of all records in bytes. Only a transaction that reads them repeatedly has a longer response.
+    private var storedByteCount: Int {
+        state.store.sizeInUseByteCount + state.store.frozenByteCount + state.store.pendingByteCount
+    }
+
+    /// Returns the maximum number of bytes that the records in the response to a write may have now. They are read at
+    /// once while its entry is applied.
+    func maxRecordByteCount(for token: RequestToken) -> Int {
+        guard token.requester == .call else { return .max }
+        // The buffer of the response is copied when it grows.
+        let factor = token.isGateway ? Self.gatewayFactor : 2
+        let available = settings.maxByteCount - usedByteCount + overdueByteCount
+        let permitted = min(max(settings.amplifiedByteCount / factor, storedByteCount), Self.maxMessageByteCount)
+        return max(min(available / factor, permitted), settings.minByteCount)
+    }
+
+    // MARK: Unary responses
+
+    /// Sends a large response to a client's call, or an error if it does not fit.
+    package func respond(_ token: RequestToken, _ response: EncodedResponse) {
+        respond(token, SplicedBytes(response.body), outline: response, view: nil, pace: nil)
+    }
+
+    /// Sends the response to a long read in place of its reservation.
+    ///
+    /// - Parameter view: The view of the read. The budget releases it, at once if the body has no lent records.
+    func respond(
+        _ token: RequestToken, _ body: SplicedBytes, outline: EncodedResponse, view: RecordReader?, pace: Pace?
+    ) {
+        var view = view
+        defer { if let view { state.store.release(view) } }
+        free(token)
+        guard token.requester == .call else {
+            return state.respond(token, .success(EncodedResponse(revision: outline.revision, body: body.joined())))
+        }
+        do throws(EtcdError) {
+            let size = Size(byteCount: body.count, memoryByteCount: body.memoryByteCount)
+            let keepsView = body.lentByteCount > 0 && !Canary.lentViewsReleasedEarly.isChosen
+            let id = charge(
+                try admit(size, token, pace: pace), length: body.count, token, pace: pace,
+                view: keepsView ? view.take() : nil)
+            state.emit(.respondLarge(token, LargeResponse(charge: id, outline: outline, body: body)))
+        } catch {
+            state.reject(token, error)
+        }
+    }
+
+    // MARK: Streams
+
+    /// Returns whether a stream may build its next message. Otherwise `streamReady` follows when there is memory.
+    package func admitMessage(on stream: RequestToken) -> Bool {
+        if usedByteCount < settings.maxByteCount || Canary.streamsExceedBudget.isChosen { return true }
+        reached(.responseStreamWaited)
+        if waitingStreams.insert(stream).inserted { streamQueue.append(stream) }
+        return false
+    }
+
+    /// Charges a message of a stream, which was admitted or had a reservation.
+    package func chargeMessage(byteCount: Int, on stream: RequestToken) -> ChargeID {
+        let memory = memory(of: Size(byteCount: byteCount, memoryByteCount: byteCount), stream)
+        return charge(memory, length: byteCount, stream, pace: nil, view: nil)
+    }
+
+    func cancel(_ token: RequestToken) {
+        guard !waitingStreams.isEmpty, waitingStreams.remove(token) != nil else { return }
+        if streamQueue.count > 2 * waitingStreams.count { streamQueue.removeAll { !waitingStreams.contains($0) } }
+    }
+
+    private var canResumeStreams: Bool {
+        !streamQueue.isEmpty && usedByteCount - overdueByteCount < settings.maxByteCount
+    }
+
+    func step() {
+        guard canResumeStreams, makeRoom(for: 1) else { return }
+        for _ in 0..<Self.maxResumedCount {
+            guard let stream = streamQueue.popFirst() else { return }
+            if waitingStreams.remove(stream) != nil { state.emit(.streamReady(stream)) }
+        }
+    }
+
+    // MARK: Charges
+
+    private func charge(_ byteCount: Int, length: Int, _ token: RequestToken, pace: Pace?, view: RecordReader?)
+        -> ChargeID
+    {
+        lastID = ChargeID(number: lastID.number + 1)
+        let charge = Charge(
+            token: token, byteCount: byteCount, pace: pace, view: view,
+            transferNanoseconds: UInt64(length) * settings.nanosecondsPerByte)
+        charges[lastID] = charge
+        count(charge, sign: 1)
+        timers.insert(Timer(time: state.now + settings.readNanoseconds, id: lastID))
+        return lastID
+    }
+
+    /// Handles the report of a transport about a charge.
+    func handle(_ event: ResponseCharge.Event, _ id: ChargeID) {
+        switch event {
+        case .resized(let byteCount): resize(id, to: byteCount)
+        case .released: release(id)
+        }
+    }
+
+    private func resize(_ id: ChargeID, to byteCount: Int) {
+        guard let charge = charges[id] else { unreachable("a charge is resized before it is released") }
+        guard byteCount <= charge.byteCount || makeRoom(for: byteCount - charge.byteCount) else { return discard(id) }
+        change(id) { $0.byteCount = byteCount }
+    }
+
+    /// Frees the memory and the view of a message.
+    func release(_ id: ChargeID) {
+        guard let charge = charges.removeValue(forKey: id) else { unreachable("a charge is released once") }
+        count(charge, sign: -1)
+        if let view = charge.view { state.store.release(view) }
+        while let timer = timers.min, charges[timer.id] == nil { timers.removeMin() }
+        if overdue.count > 2 * charges.count { overdue.removeAll { charges[$0]?.phase != .overdue } }
+        if charges.isEmpty, reservations.isEmpty {
+            assertAlways(usedByteCount == 0 && overdueByteCount == 0 && oldViewCount == 0, "an empty budget is unused")
+        }
+    }
+
+    /// Discards overdue responses until a number of bytes fits. Returns false, and discards none, if they are too few.
+    private func makeRoom(for byteCount: Int) -> Bool {
+        guard usedByteCount - overdueByteCount + byteCount <= settings.maxByteCount else { return false }
+        while usedByteCount + byteCount > settings.maxByteCount {
+            guard let id = overdue.popFirst() else { unreachable("every overdue charge is in the queue") }
+            if charges[id]?.phase == .overdue { discard(id) }
+        }
+        return true
+    }
+
+    private func discard(_ id: ChargeID) {
+        guard let charge = charges[id], charge.phase != .discarded else { return }
+        reached(.responseDiscarded)
+        change(id) { $0.phase = .discarded }
+        state.emit(.discardResponses(charge.token))
+    }
+
+    var nextDeadline: UInt64 { canResumeStreams ? 0 : timers.min?.time ?? .max }
+
+    func tick() {
+        while let timer = timers.min, timer.time <= state.now {
+            timers.removeMin()
+            guard let charge = charges[timer.id] else { continue }
+            switch charge.phase {
+            case .recent:
+                change(timer.id) { $0.phase = .late }
+                timers.insert(Timer(time: timer.time + charge.transferNanoseconds, id: timer.id))
+            case .late where !Canary.unreadResponsesStay.isChosen:
+                change(timer.id) { $0.phase = .overdue }
+                overdue.append(timer.id)
+                if charge.view != nil {
+                    timers.insert(Timer(time: timer.time + settings.loanNanoseconds, id: timer.id))
+                }
+            case .overdue:
+                reached(.responseLoanExpired)
+                discard(timer.id)
+            case .late, .discarded: break
+            }
+        }
+    }
+
+    // MARK: Totals
+
+    private func change(_ id: ChargeID, _ body: (inout Charge) -> Void) {
+        guard var charge = charges[id] else { unreachable("only an existing charge changes") }
+        count(charge, sign: -1)
+        body(&charge)
+        count(charge, sign: 1)
+        charges[id] = charge
+    }
+
+    /// Adds a charge to the totals, or subtracts it.
+    private func count(_ charge: Charge, sign: Int) {
+        if charge.phase != .discarded { usedByteCount += sign * charge.byteCount }
+        if charge.phase == .overdue { overdueByteCount += sign * charge.byteCount }
+        if charge.phase == .recent {
+            if let pace = charge.pace { sendingByteCounts[pace.rawValue] += sign * charge.byteCount }
+        } else if charge.view != nil {
+            oldViewCount += sign
+        }
+    }
+
+    private func count(_ reservation: Reservation, sign: Int) {
+        usedByteCount += sign * reservation.byteCount
+        if let pace = reservation.pace { readingByteCounts[pace.rawValue] += sign * reservation.expectedByteCount }
+    }
+}

@@ -1,0 +1,113 @@
+internal import Apply
+internal import ClientAPI
+internal import EtcdMessages
+internal import HTTPMessages
+internal import MVCC
+internal import Node
+internal import PeerProtocol
+internal import Primitives
+internal import Replica
+
+/// The requests of clients, operators and other members.
+extension SimulatedMember {
+    // MARK: Clients
+
+    /// Starts a client's call. The result is returned by `takeResults`, `takeSnapshots` or `read`.
+    ///
+    /// - Returns: Request ID of the log entry that the member proposed for the call; nil if it proposed none.
+    @discardableResult
+    func call(
+        _ method: EtcdMethod, _ request: some EtcdMessage, _ number: CallNumber,
+        as sender: CallSender = .administrator
+    ) -> UInt64? {
+        // A read index also takes a request ID, so a new ID alone shows no proposal.
+        let pendingCount = node.proposals.pendingCount
+        transport.start(method, number, request.encoded(), as: sender)
+        while deliverCalls() {}
+        let requestID = node.proposals.pendingCount > pendingCount ? node.proposals.lastRequestID : nil
+        takeEffects()
+        return requestID
+    }
+
+    /// Opens a stream without sending a message.
+    func openStream(_ method: EtcdMethod, _ number: CallNumber) {
+        transport.start(method, number)
+        takeEffects()
+    }
+
+    /// Sends a message on a stream.
+    func send(_ message: some EtcdMessage, on number: CallNumber) {
+        transport.send(message.encoded(), on: number)
+        takeEffects()
+    }
+
+    /// Reads the next message of a stream; nil if there is none yet.
+    func read(_ number: CallNumber) -> (message: EncodedResponse, isLast: Bool)? {
+        guard let message = transport.read(number) else { return nil }
+        takeEffects()
+        return message
+    }
+
+    /// Checks the large messages that the clients have not read.
+    func checkUnreadMessages() throws(SimulationFailure) {
+        try transport.unread.check(maxByteCount: node.settings.responses.maxByteCount)
+    }
+
+    /// Returns the current record of a key, without a call; nil if it does not exist.
+    func record(of key: Bytes) -> KeyValue? {
+        var request = RangeRequest()
+        request.key = key
+        guard var cursor = try? node.mvcc.openRange(request), (try? node.mvcc.step(&cursor, budget: .unbounded)) == true
+        else { return nil }
+        return (try? RangeResponse(decoding: cursor.response.body))?.kvs.first
+    }
+
+    /// Cancels a call. A proposed change may still be applied.
+    func cancel(_ number: CallNumber) {
+        transport.cancel(number)
+        takeEffects()
+    }
+
+    /// Returns the results of calls since the last call of this function, in order.
+    func takeResults() -> [SimulatedTransport.Result] { transport.takeResults() }
+
+    /// Returns the snapshots that clients began to receive since the last call.
+    func takeStartedSnapshots() -> [CallNumber] { transport.takeStartedSnapshots() }
+
+    /// Returns the snapshots that clients received completely since the last call.
+    func takeSnapshots() -> [(number: CallNumber, bytes: Bytes)] { transport.takeSnapshots() }
+
+    /// Returns the streams with a message that arrived since the last call.
+    func takeReadyStreams() -> [CallNumber] { transport.takeReadyStreams() }
+
+    /// Starts a request for the member's health, as a monitoring system does. `takeHealthResponses` returns the
+    /// response.
+    func requestHealth(_ number: CallNumber) {
+        let responses = healthResponses
+        let request = HTTPRequest(method: "GET", path: "/health")
+        handle(.monitoring(HTTPCall(request) { responses.add(number.rawValue, $0()) }))
+    }
+
+    /// Returns the responses to health requests since the last call.
+    func takeHealthResponses() -> [(number: UInt64, response: HTTPResponse)] { healthResponses.takeAll() }
+
+    // MARK: Peer requests
+
+    /// Handles a request of another member, as the peer port does. `takePeerResponses` returns the response.
+    func receive(_ request: HTTPRequest, _ number: UInt64) {
+        let cluster = node.applier.cluster
+        let directory = PeerDirectory(
+            members: Set(cluster.members.map(\.id)).subtracting([node.memberID]), removed: Set(cluster.removedMembers))
+        switch PeerRouter.route(request, node.peerIdentity, directory).action {
+        case .respond(let response): peerResponses.add(number, response)
+        case .callCore:
+            let responses = peerResponses
+            handle(.peer(.call(HTTPCall(request) { responses.add(number, $0()) })))
+        case .receiveMessage, .receiveSnapshot, .sendStream, .reportTime:
+            unreachable("Raft's messages do not use HTTP requests here")
+        }
+    }
+
+    /// Returns the responses to other members since the last call.
+    func takePeerResponses() -> [(number: UInt64, response: HTTPResponse)] { peerResponses.takeAll() }
+}

@@ -1,0 +1,121 @@
+"""Tests the budget for responses (docs/overload.md). etcd has no such limit."""
+import base64
+import contextlib
+import json
+import socket
+import time
+import urllib.error
+import urllib.request
+
+import pytest
+
+from support.attacks import REQUEST, START, call
+from support.capacity import WITH_LITTLE_MEMORY
+from support.http2 import headers, message
+from support.messages import encode
+from support.servers import Server, wait_until
+
+MB = 1 << 20
+ALL_KEYS = {"key": b"k", "range_end": b"l"}
+MARK = {"request_put": {"key": b"mark", "value": b"1"}}
+USED = "martlet_response_budget_used_bytes"
+
+
+@contextlib.contextmanager
+def filled(value_size, prefix=()):
+    """Yields a server with 8 MB of values, its client, and a function that returns the growth of its peak memory in MB."""
+    server = Server()
+    server.command[:0] = prefix
+    with server, server.client() as client:
+        puts = [{"request_put": {"key": b"k%06d" % number, "value": bytes(value_size)}} for number in range(8 * MB // value_size)]
+        step = max(1, min(100, MB // value_size))
+        for start in range(0, len(puts), step):
+            client.call("KV/Txn", success=puts[start:start + step])
+        client.call("KV/Range", **ALL_KEYS)
+        with open(f"/proc/{server.process.pid}/clear_refs", "w", encoding="ascii") as file:
+            file.write("5")  # resets VmHWM
+        before = server.memory("VmHWM")
+        yield server, client, lambda: (server.memory("VmHWM") - before) // MB
+        assert wait_until(lambda: server.metric(USED) == 0), server.metric(USED)
+
+
+def ranges(count, **fields):
+    return [{"request_range": {**ALL_KEYS, **fields}}] * count
+
+
+def test_a_transaction_lends_long_records():
+    with filled(8000) as (_, client, growth):
+        responses = client.call("KV/Txn", success=ranges(40), timeout=120)["responses"]
+        assert [len(response["response_range"]["kvs"]) for response in responses] == [8 * MB // 8000] * 40
+        assert growth() < 60
+
+
+def test_a_transaction_that_repeats_short_records_is_limited():
+    with filled(1000) as (_, client, growth):
+        assert len(client.call("KV/Txn", success=ranges(10), timeout=120)["responses"]) == 10
+        assert growth() < 120
+        assert "code 8: etcdserver: response is too large" in client.rejection("KV/Txn", success=ranges(128), timeout=120)
+        assert growth() < 330
+
+
+def test_a_write_with_a_huge_response_is_not_executed():
+    with filled(8000) as (_, client, growth):
+        assert "code 8: etcdserver: response is too large" in client.rejection("KV/Txn", success=[MARK] + ranges(100), timeout=120)
+        assert not client.call("KV/Range", key=b"mark").get("kvs") and growth() < 30
+        assert len(client.call("KV/DeleteRange", prev_kv=True, **ALL_KEYS)["prev_kvs"]) == 8 * MB // 8000
+
+
+@pytest.mark.parametrize("kind", ["filters", "single keys"])
+def test_a_write_whose_response_cannot_be_estimated_reports_its_execution(kind):
+    single = [{"request_txn": {"success": [{"request_range": {"key": b"k000000"}}] * 30}}] * 30
+    with filled(MB) as (_, client, growth):
+        reads = ranges(100, min_mod_revision=1) if kind == "filters" else single
+        assert "code 8: etcdserver: request was executed" in client.rejection("KV/Txn", success=[MARK] + reads, timeout=120)
+        assert client.call("KV/Range", key=b"mark")["count"] == 1 and growth() < 330
+
+
+def test_a_transaction_through_the_gateway_is_limited():
+    def post(server, count):
+        read = {"request_range": {name: base64.b64encode(value).decode() for name, value in ALL_KEYS.items()}}
+        with urllib.request.urlopen(f"http://{server.endpoint}/v3/kv/txn", json.dumps({"success": [read] * count}).encode(), timeout=120) as response:
+            return json.load(response)
+
+    with filled(8000) as (server, _, growth):
+        assert len(post(server, 3)["responses"]) == 3
+        with pytest.raises(urllib.error.HTTPError) as error:
+            post(server, 40)
+        assert error.value.code == 429 and growth() < 330
+
+
+def unread(server, path, request_type, request):
+    """Returns a connection with a call, from which nothing is read."""
+    host, port = server.endpoint.split(":")
+    connection = socket.create_connection((host, int(port)), timeout=60)
+    if path == "/v3/kv/range":
+        connection.sendall(b"POST %s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s" % (path.encode(), len(request), request))
+    else:
+        connection.sendall(START + call(1, headers({**REQUEST, ":path": path}), message(encode(request_type, request))))
+    return connection
+
+
+@pytest.mark.parametrize("path, request_type, request_fields", [
+    ("/etcdserverpb.KV/Range", "etcdserverpb.RangeRequest", ALL_KEYS),
+    ("/etcdserverpb.KV/Txn", "etcdserverpb.TxnRequest", {"success": ranges(1)}),
+    ("/etcdserverpb.Watch/Watch", "etcdserverpb.WatchRequest", {"create_request": {**ALL_KEYS, "prev_kv": True}}),
+    ("/v3/kv/range", None, b'{"key":"aw==","range_end":"bA=="}'),
+], ids=["ranges", "transactions", "events", "gateway"])
+def test_unread_responses_share_a_quarter_of_the_memory(path, request_type, request_fields):
+    """The responses would need at least 480 MB of 512. They give way to a client that reads."""
+    with filled(1000, WITH_LITTLE_MEMORY) as (server, client, growth), contextlib.ExitStack() as stack:
+        for _ in range(60):
+            stack.enter_context(unread(server, path, request_type, request_fields))
+        if "Watch" in path:
+            assert wait_until(lambda: server.metric("etcd_debugging_mvcc_watcher_total") == 60)
+            client.call("KV/DeleteRange", key=b"k000100", range_end=b"l")
+        assert wait_until(lambda: server.metric(USED) > 24 * MB)
+        end = time.monotonic() + 7
+        while time.monotonic() < end:
+            assert server.metric(USED) < (128 + 10) * MB and growth() < 240
+            assert client.call("KV/Range", key=b"k000000")["count"] == 1
+            time.sleep(0.1)
+        assert wait_until(lambda: not client.rejection("KV/Range", key=b"k000000", range_end=b"k000100"), 60)
