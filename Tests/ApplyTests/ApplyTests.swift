@@ -45,7 +45,8 @@ import Testing
             $0.range = RangeRequest()
             $0.range?.key = Bytes(text: "a")
         }
-        #expect(try RangeResponse(decoding: try #require(range.response?.body)).count == 1)
+        // Only etcd members propose ranges, so no client waits for the records here.
+        #expect(range.rejection == nil && range.response?.body == [] && fixture.revision == 4)
     }
 
     @Test func rejectedRequestsAdvanceTheIndex() throws {

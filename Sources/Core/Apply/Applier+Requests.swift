@@ -167,7 +167,8 @@ extension Applier {
         var response = LeaseGrantResponse()
         response.id = lease.id.rawValue
         response.ttl = lease.grantedTTLSeconds
-        outcome.leaseChange = leases.index(of: lease.id).map { .granted(index: $0) }
+        guard let index = leases.index(of: lease.id) else { unreachable("a granted lease exists") }
+        outcome.leaseChange = .granted(index: index)
         return response.encoded()
     }
 
@@ -178,7 +179,8 @@ extension Applier {
             reached(.applyLeaseWithKeysRevoked)
             _ = try mvcc.deleteKeys(lease.sortedKeys, leases: leases)
         }
-        outcome.leaseChange = leases.remove(id).map { .removed(id, index: $0) }
+        guard let index = leases.remove(id) else { unreachable("the deletion of its keys does not remove a lease") }
+        outcome.leaseChange = .removed(id, index: index)
         return response([])
     }
 

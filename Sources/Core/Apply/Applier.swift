@@ -68,6 +68,7 @@ package final class Applier {
     package func apply(_ entry: RaftEntry, records: (UInt64) -> RecordAllowance) throws(ApplyError) -> ApplyOutcome {
         let index = LogIndex(entry.index)
         guard index > store.appliedIndex else { return ApplyOutcome() }
+        let revision = mvcc.currentRevision
         let outcome =
             switch entry.type {
             case .normal: try applyNormal(entry.data ?? [], index: index, records: records)
@@ -75,8 +76,20 @@ package final class Applier {
             case .confChangeV2: applyConfChangeV2(entry.data ?? [])
             default: ApplyOutcome(result: .failure(.malformedEntry("an entry of unknown type")))
             }
+        checkEffects(outcome, of: entry, earlierRevision: revision)
         store.recordApplied(index: index, term: Term(entry.term))
         return outcome
+    }
+
+    private func checkEffects(_ outcome: ApplyOutcome, of entry: RaftEntry, earlierRevision: Int64) {
+        assertAlways(
+            outcome.confState == nil || entry.type != .normal, "only a configuration change changes Raft's voters")
+        guard mvcc.currentRevision != earlierRevision else { return }
+        assertAlways(mvcc.currentRevision - 1 == earlierRevision, "an entry creates at most one revision")
+        assertAlways(entry.type == .normal && !mvcc.lastChanges.isEmpty, "a revision has the changes of a request")
+        if case .failure(let error) = outcome.result {
+            assertAlways(error == .noSpace || error == .responseOmitted, "a rejected request changes no key")
+        }
     }
 }
 

@@ -13,8 +13,12 @@ extension Cluster {
         let id = MemberID(change.nodeID)
         let (effect, state) = try outcome(of: change, id)
         switch effect {
-        case .put(let member): put(member)
-        case .remove: remove(id)
+        case .put(let member):
+            assertAlways(member.id == id && !isRemoved(id), "a change concerns one member, whose ID is not reused")
+            put(member)
+        case .remove:
+            assertAlways(!state.voters.isEmpty, "a removal leaves a voter")
+            remove(id)
         }
         setConfState(state)
         return state

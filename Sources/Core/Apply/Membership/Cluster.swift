@@ -112,6 +112,7 @@ package final class Cluster {
         guard let stored = ClusterMember(json: Self.readBack(record)) else {
             unreachable("the written record is a member")
         }
+        assertAlways(stored.id == member.id && stored.isLearner == member.isLearner, "a restart finds the same member")
         store.put(.members, key: Self.key(member.id), value: record)
         members.removeAll { $0.id == member.id }
         members.insert(stored, at: members.firstIndex { $0.id > member.id } ?? members.count)

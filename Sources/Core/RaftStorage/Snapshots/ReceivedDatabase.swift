@@ -40,6 +40,7 @@ package final class ReceivedDatabase: @unchecked Sendable {
     package init(
         disk: any Disk, clock: any Clock, directory: String, temporary: String, index: LogIndex, maxByteCount: Int
     ) {
+        assertAlways(temporary.hasPrefix(directory + "/tmp"), "the next start removes an incomplete file")
         self.disk = disk
         self.clock = clock
         self.directory = directory
@@ -87,6 +88,7 @@ package final class ReceivedDatabase: @unchecked Sendable {
             self.file = nil
             try disk.syncDirectory(directory)
         }
+        assertAlways(file == nil, "the file is closed, whether it was renamed or removed")
         if let failure { return .failure(failure) }
         return .success(Written(path: path, byteCount: byteCount, syncNanoseconds: syncNanoseconds))
     }

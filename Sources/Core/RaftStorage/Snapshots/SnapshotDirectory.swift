@@ -21,6 +21,7 @@ package struct SnapshotDirectory: Sendable {
     package func save(_ snapshot: RaftSnapshot) throws(SnapshotError) {
         guard snapshot.metadata.index > 0 else { return }
         let name = SnapshotName(term: Term(snapshot.metadata.term), index: LogIndex(snapshot.metadata.index))
+        assertAlways(SnapshotName(name.description) == name, "the next start recognizes the file")
         let data = snapshot.encoded()
         var contents = SnapshotFile()
         contents.crc = CRC32C.checksum(data)
@@ -115,6 +116,7 @@ package struct SnapshotDirectory: Sendable {
     package func moveDatabase(
         of index: LogIndex, at target: String, checksums: String? = nil
     ) throws(SnapshotError) {
+        assertAlways(target.hasPrefix(path + "/"), "one sync of this directory makes the replacement durable")
         try SnapshotError.onDisk { () throws(DiskError) in
             let oldChecksums = Self.checksumsPath(of: target)
             if try disk.exists(oldChecksums) {
@@ -142,6 +144,9 @@ package struct SnapshotDirectory: Sendable {
             $0.utf8.starts(with: "tmp".utf8) || $0.utf8.starts(with: "db.tmp".utf8)
                 || SnapshotName.isBesideDatabase($0)
         }
+        assertAlways(
+            leftovers.allSatisfy { $0 != "db" && SnapshotName($0) == nil && SnapshotName.databaseIndex($0) == nil },
+            "no leftover is a file from which the member can start")
         if !leftovers.isEmpty { reached(.snapshotLeftoversRemoved) }
         try remove(leftovers)
     }
