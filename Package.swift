@@ -25,6 +25,7 @@ func modules() -> [Target] {
         core("Apply", uses: "MVCC Auth"),
         core("PeerProtocol", uses: "Apply HTTPMessages"),
         core("Node", uses: "Raft RaftStorage Apply Watch Backups Metrics HeapModule"),
+        core("Configuration", uses: "Node PeerProtocol"),
         core("OfflineTools", uses: "Node"),
         core("ClientAPI", uses: "Node HTTPMessages"),
         core("Replica", uses: "ClientAPI PeerProtocol"),
@@ -34,7 +35,6 @@ func modules() -> [Target] {
         shell("Edge", uses: "Platform X509 HTTP2Filter HTTPMessages HeapModule NIOCore"),
         shell("GRPCCore", uses: "Edge EtcdMessages Metrics CGRPCShim"),
         shell("HTTP", uses: "Edge CGRPCShim NIOHTTP1 NIOWebSocket"),
-        shell("Configuration", uses: "Platform Node HTTPMessages"),
         shell("PeerTransport", uses: "HTTP Replica"),
         shell("Server", uses: "GRPCCore PeerTransport Configuration OfflineTools Logging", embeds: consoleFiles),
 
@@ -44,7 +44,7 @@ func modules() -> [Target] {
 
         // The simulator and the benchmark, which are not part of the server
         tool("SimulatedPlatform", uses: "Environment"),
-        tool("Simulation", uses: "Replica SimulatedPlatform"),
+        tool("Simulation", uses: "Replica Configuration SimulatedPlatform"),
         program("martlet-sim", layer: "Tools", uses: "Simulation ArgumentParser"),
         program("martlet-bench", layer: "Tools", uses: "GRPCCore ArgumentParser"),
     ]
@@ -70,6 +70,7 @@ func tests() -> [Target] {
         tests(of: "Apply", use: "SimulatedPlatform RaftStorage"),
         tests(of: "PeerProtocol"),
         tests(of: "Node", use: "SimulatedPlatform AllocationCounting OfflineTools"),
+        tests(of: "Configuration", use: "Platform"),
         tests(of: "OfflineTools", use: "SimulatedPlatform"),
         tests(of: "ClientAPI", use: "SimulatedPlatform AllocationCounting Replica GRPCCore"),
         tests(of: "Replica", use: "SimulatedPlatform"),
@@ -77,7 +78,6 @@ func tests() -> [Target] {
         tests(of: "Edge", use: "SimulatedPlatform RawSockets"),
         tests(of: "GRPCCore"),
         tests(of: "HTTP", use: "RawSockets NIOEmbedded"),
-        tests(of: "Configuration"),
         tests(of: "PeerTransport", use: "SimulatedPlatform AllocationCounting RawSockets"),
         tests(of: "Server", use: "SimulatedPlatform"),
         tests(of: "martlet", use: "RawSockets"),

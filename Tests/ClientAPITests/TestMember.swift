@@ -100,8 +100,7 @@ final class TestMember {
         }
         node = opened.node
         replica = Replica(
-            node: opened.node, services: services,
-            monitoring: MonitoringAPI(member: opened.node, scrape: { _ in { [] } }))
+            node: opened.node, services: services)
     }
 
     /// Runs a function with a member that is ready.
@@ -293,7 +292,7 @@ extension TestMember: ReplicaEnvironment {
     func send(_ messages: [RaftMessage]) {}
     func sendSnapshot(_ snapshot: StoreSnapshot, _ message: RaftMessage, to member: MemberID, _ token: RequestToken) {}
     func send(_ request: PeerRequest) {}
-    func connect(to peers: [Peer]) {}
+    func connect(to peers: [Peer], removed: [MemberID]) {}
 }
 
 /// Results that the gRPC core may report on another thread.

@@ -1,4 +1,5 @@
 import Configuration
+import Platform
 import Testing
 
 @Suite struct URLComparisonTests {
@@ -9,8 +10,10 @@ import Testing
         ("both:1", "10.0.0.6:1", false), ("both:1", "10.0.0.5:2", false), ("localhost:1", "127.0.0.1:1", false),
     ])
     func equivalentURLs(left: String, right: String, isEqual: Bool) throws {
-        var comparison = URLComparison()
-        comparison.resolve = { _ in ["2001:db8::5", "10.0.0.5", "10.0.0.6"] }
+        let resolver = PatientResolver()
+        let comparison = URLComparison { host in
+            host == "both" ? ["2001:db8::5", "10.0.0.5", "10.0.0.6"] : (try? resolver.addresses(of: host)) ?? []
+        }
         let difference = try comparison.difference([ServerURL("http://" + left)], [ServerURL("http://" + right)])
         #expect((difference == nil) == isEqual)
     }

@@ -40,8 +40,7 @@ final class FuzzMember: ReplicaEnvironment {
             services: EtcdServices(
                 node: opened.node,
                 transports: Transports(grpc: transport, certificates: transport, gateway: gateway.transport),
-                settings: services, post: { [results] in results.put($0) }),
-            monitoring: MonitoringAPI(member: opened.node, scrape: { _ in { [] } }))
+                settings: services, post: { [results] in results.put($0) }))
         replica.start()
     }
 
@@ -85,7 +84,7 @@ final class FuzzMember: ReplicaEnvironment {
         node.peerSnapshots.sent(token, to: member, succeeded: false)
     }
 
-    func connect(to peers: [Peer]) {}
+    func connect(to peers: [Peer], removed: [MemberID]) {}
     func report(_ event: NodeEvent) {}
     func replicaIsReady() { isReady = true }
     func drainClients() { replica.handle(.clientsDrained) }

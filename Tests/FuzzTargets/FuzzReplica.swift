@@ -125,7 +125,7 @@ private final class Session {
     }
 
     /// Properties that contain the data, the settings or the fuzzer's own objects.
-    private static let ignored: Set<String> = ["state", "mvcc", "transport", "certificates", "settings", "decoder"]
+    private static let ignored: Set<String> = ["state", "mvcc", "transports", "certificates", "settings", "decoder"]
 
     /// Searches all stored properties for the identifier of a call, so that new components need no new check.
     private static func callState(in value: Any, _ visited: inout Set<ObjectIdentifier>) -> String? {

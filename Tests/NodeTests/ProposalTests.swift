@@ -70,7 +70,7 @@ import Testing
         #expect(try #require(member.reply(to: later)).get().revision > 1)
     }
 
-    /// Each hash freezes the current memory table, even a small one. This must not cause rejections.
+    /// A hash freezes the current memory table, even a small one. This must not cause rejections.
     @Test func manyHashesDuringACommitDoNotBlockWrites() throws {
         let member = try TestMember.ready()
         for number in 1...30 {
@@ -78,6 +78,7 @@ import Testing
             member.runLog()
             #expect(try #require(member.reply(to: token)).get().revision == Int64(number) + 1)
             _ = member.hashKV()
+            member.runReader()
         }
         #expect(member.node.store.frozenTableCount > TestMember.settings.maxFrozenTableCount)
         member.settle()

@@ -222,12 +222,13 @@ import Testing
                         ? HTTPResponse(200, fields: [cluster], body: PeerReports.members(members))
                         : versions.response)
             })
-        let query = ClusterQuery(
-            settings: PeerTransportSettings(disk: server.disk, snapshotDirectory: "/snap", clock: RealClock()))
-        let urls = [Bytes(text: "http://127.0.0.1:1"), server.url]
-        #expect(query.members(of: urls)?.members == members && query.members(of: urls)?.clusterID == ClusterID(0xC1))
-        #expect(query.clusterVersion(of: urls) == EtcdVersion(major: 3, minor: 5))
-        #expect(query.members(of: [Bytes(text: "http://127.0.0.1:1")]) == nil)
+        let settings = PeerTransportSettings(disk: server.disk, snapshotDirectory: "/snap", clock: RealClock())
+        func get(_ url: String) -> HTTPResponse? {
+            try? ClusterQuery.get("/members", from: url, timeoutNanoseconds: 10_000_000_000, settings: settings).get()
+        }
+        #expect(get(server.url.text)?.body == PeerReports.members(members))
+        #expect(get(server.url.text)?.fields.value(of: PeerHeader.clusterID) == "c1")
+        #expect(get("http://127.0.0.1:1") == nil)
         server.stop()
     }
 }

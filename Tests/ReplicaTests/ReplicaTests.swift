@@ -34,8 +34,7 @@ import Testing
             let services = EtcdServices(
                 node: opened.node, transports: Transports(grpc: transport), settings: EtcdServicesSettings()
             ) { _ in Issue.record("no response is large") }
-            let monitoring = MonitoringAPI(member: opened.node, scrape: { _ in { [] } })
-            replica = Replica(node: opened.node, services: services, monitoring: monitoring)
+            replica = Replica(node: opened.node, services: services)
             replica.start()
         }
 
@@ -54,7 +53,7 @@ import Testing
             _ snapshot: StoreSnapshot, _ message: RaftMessage, to member: MemberID, _ token: RequestToken
         ) {}
         func send(_ request: PeerRequest) {}
-        func connect(to peers: [Peer]) {}
+        func connect(to peers: [Peer], removed: [MemberID]) {}
         func report(_ event: NodeEvent) {}
         func replicaIsReady() { isReady = true }
         func drainClients() { drainCount += 1 }

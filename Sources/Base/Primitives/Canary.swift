@@ -167,6 +167,15 @@
     /// A front end's transport never resumes a stream that was paused.
     case frontEndsStayPaused
 
+    // MARK: Bootstrap
+
+    /// An initial member that has lost its data founds the cluster again, and so forgets its votes and entries.
+    case lostMembersFoundAgain
+    /// The same for a member that joins with its old ID.
+    case lostMembersJoinAgain
+    /// A late registration displaces an earlier one, so the members of a new cluster disagree about it.
+    case registrationOrderIgnored
+
     // MARK: Shutdown
 
     /// A leader ends without transferring its leadership, so the cluster needs an election.

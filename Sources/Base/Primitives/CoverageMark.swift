@@ -179,6 +179,10 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case responseDiscarded
     /// A response had pinned its view for too long.
     case responseLoanExpired
+    /// A member without data was rejected, because it had served in the cluster before.
+    case bootstrapRejectedLostMember
+    /// A request to the registry of a new cluster was repeated.
+    case bootstrapRegistryRetried
     /// A call passed through the JSON gateway.
     case gatewayCallOpened
     /// A member compacted its history, because space was low.

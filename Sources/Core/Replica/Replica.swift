@@ -1,8 +1,11 @@
+internal import Apply
 package import ClientAPI
 internal import EtcdMessages
 package import HTTPMessages
+package import MVCC
+package import Metrics
 package import Node
-internal import Primitives
+package import Primitives
 
 /// An event for a member, other than the passage of time and the calls of clients.
 package enum ReplicaInput: Sendable {
@@ -35,13 +38,27 @@ package final class Replica {
     private let peerAPI: PeerAPI
     private let shutdown: Shutdown
 
-    package init(node: Node, services: EtcdServices, monitoring: MonitoringAPI) {
+    /// - Parameters:
+    ///   - variables: Returns the process's variables for `/debug/vars`. Called on the HTTP server's thread.
+    ///   - scrape: Captures all metrics. The returned closure formats them on the HTTP server's thread.
+    package init(
+        node: Node, services: EtcdServices, variables: @escaping @Sendable () -> [JSONMember] = { [] },
+        scrape: @escaping (NodeStatus, MonitoringCounts) -> @Sendable () -> [MetricFamily] = { _, _ in { [] } }
+    ) {
         self.node = node
         self.services = services
-        self.monitoring = monitoring
+        monitoring = MonitoringAPI(member: node, variables: variables) { scrape(NodeStatus(of: node), $0) }
         peerAPI = PeerAPI(member: node)
         shutdown = Shutdown(node: node)
     }
+
+    // MARK: State
+
+    package var status: NodeStatus { NodeStatus(of: node) }
+
+    /// The values that the log compares in every round, for which `status` would be too expensive.
+    package var compactionProgress: CompactionProgress? { node.mvcc.compactionProgress }
+    package var clusterChangeCount: UInt64 { node.applier.cluster.changeCount }
 
     // MARK: Input
 
@@ -114,7 +131,7 @@ package final class Replica {
         case .send(let messages): environment.send(messages)
         case .sendSnapshot(let member, let message, let snapshot, let token):
             environment.sendSnapshot(snapshot, message, to: member, token)
-        case .peersChanged(let peers): environment.connect(to: peers)
+        case .peersChanged(let peers): environment.connect(to: peers, removed: node.applier.cluster.removedMembers)
         case .peerRequest(let request): environment.send(request)
         case .respond(let token, let result): respond(token, result)
         case .respondLarge(let token, let response): services.respond(to: token, response)

@@ -30,7 +30,9 @@ package protocol ReplicaEnvironment: AnyObject {
     func send(_ request: PeerRequest)
     /// Replaces the list of all other members. Connections to members that are not in it are closed after their pending
     /// messages are sent.
-    func connect(to peers: [Peer])
+    ///
+    /// - Parameter removed: The former members, which are told of their removal when they connect.
+    func connect(to peers: [Peer], removed: [MemberID])
 
     /// Writes an event to the log of the process.
     func report(_ event: NodeEvent)

@@ -41,7 +41,11 @@ struct NewMemberOptions: ParsableArguments {
             let peerURLs = try ServerURL.list(initialAdvertisePeerUrls)
             let cluster = try InitialCluster(parsing: initialCluster)
             try cluster.checkContains(name)
-            try cluster.checkAdvertised(peerURLs, by: name)
+            let resolver = PatientResolver()
+            let comparison = URLComparison { (host) throws(BootstrapError) in
+                try Result { try resolver.addresses(of: host) }.mapError { BootstrapError("\($0)") }.get()
+            }
+            try cluster.checkAdvertised(peerURLs, by: name, comparison)
             try cluster.checkDuplicates()
             return cluster.initialMembers
         } catch {

@@ -1,5 +1,3 @@
-internal import Synchronization
-
 extension NameResolver {
     /// The names come from the configuration and from the members of the cluster.
     private static let lookups = SharedLookups<String, Result<[String], Failure>>(
@@ -15,16 +13,29 @@ extension NameResolver {
             completion(result ?? .failure(Failure("lookup \(host): no thread is available")))
         }
     }
+}
 
-    /// Returns the result of `addresses(of:)`, or fails as soon as the wait is cancelled. The C library cannot end a
-    /// lookup.
-    package static func addresses(of host: String, isCancelled: () -> Bool) throws(Failure) -> [String] {
-        let outcome = Mutex<Result<[String], Failure>?>(nil)
-        lookUp(host) { result in outcome.withLock { $0 = result } }
+/// Repeats failed lookups until 30 s after its first lookup (etcd v3.6 `pkg/netutil/netutil.go`).
+package final class PatientResolver {
+    private static let second: UInt64 = 1_000_000_000
+
+    private let clock = RealClock()
+    private var firstLookup: UInt64?
+
+    package init() {}
+
+    /// Returns the addresses of a name or of a numeric host, in their usual spelling. Blocks.
+    package func addresses(of host: String) throws(NameResolver.Failure) -> [String] {
+        if let address = HostAddress.canonical(host) { return [address] }
+        let start = firstLookup ?? clock.monotonicNanoseconds()
+        firstLookup = start
         while true {
-            if let result = outcome.withLock(\.self) { return try result.get() }
-            if isCancelled() { throw Failure("lookup \(host): operation was canceled") }
-            Pause.sleep(nanoseconds: 5_000_000)
+            do throws(NameResolver.Failure) {
+                return try NameResolver.addresses(of: host)
+            } catch {
+                guard clock.monotonicNanoseconds() - start < 30 * Self.second else { throw error }
+                Pause.sleep(nanoseconds: Self.second)
+            }
         }
     }
 }

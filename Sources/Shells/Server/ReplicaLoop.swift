@@ -27,8 +27,6 @@ final class ReplicaLoop {
 
     private let replica: Replica
     private let peers: PeerTransport
-    /// Only read, for the log. All input passes through `replica`.
-    private let node: Node
     private let frontEnds: any FrontEnds
     private let gateway: GatewayTransport
     private var gatewayEvents = GatewayQueue()
@@ -76,7 +74,6 @@ final class ReplicaLoop {
         whenReady: @escaping () -> Void
     ) {
         let servers = frontEnds.servers
-        self.node = node
         self.peers = peers
         self.frontEnds = frontEnds
         self.acceptor = acceptor
@@ -99,15 +96,15 @@ final class ReplicaLoop {
             node: node,
             transports: Transports(grpc: frontEnds.transport, certificates: frontEnds.transport, gateway: gateway),
             settings: serviceSettings, post: { mailbox.put(.completed($0)) })
-        let metrics = ServerMetrics(
-            node: node, servers: servers, frontEnds: frontEnds, services: services, peerCounts: peers.counts,
-            certificates: certificates,
-            clock: clock,
-            features: configuration.features, isExtensive: configuration.grpc.measuresHandling)
-        metrics.prefixDepth = configuration.prefixMetricsDepth
+        node.measurements.stopwatch = { clock.monotonicNanoseconds() }
         node.measurements.slowApplyNanoseconds = configuration.applyWarningNanoseconds
-        let monitoring = MonitoringAPI(member: node, variables: { ProcessVariables.all }) { metrics.scrape($0) }
-        replica = Replica(node: node, services: services, monitoring: monitoring)
+        let methodLabels = servers[0].counts.methods.map { GRPCMethodLabels($0) }
+        replica = Replica(node: node, services: services, variables: { ProcessVariables.all }) { status, http in
+            ServerMetrics(
+                status: status, frontEnds: frontEnds, services: services, peerCounts: peers.counts,
+                certificates: certificates, clock: clock, configuration: configuration, methodLabels: methodLabels
+            ).scrape(http)
+        }
         logThread = LogThread(writer: writer, disk: disk, mailbox: mailbox, clock: clock, logger: logger)
         storeThread = Worker(name: "store") {
             { job, _ in
@@ -190,8 +187,8 @@ final class ReplicaLoop {
             drain = .complete
             replica.handle(.clientsDrained)
         }
-        compactionLog.update(node)
-        clusterLog.update(node)
+        compactionLog.update(replica)
+        clusterLog.update(replica)
         saturationLog.update(now: now, idleNanoseconds: frontEnds.poller.idleNanoseconds)
         if now >= nextCertificateCheck { checkCertificates(now) }
     }
@@ -252,11 +249,11 @@ extension ReplicaLoop: ReplicaEnvironment {
 
     func send(_ request: PeerRequest) { peers.send(request) }
 
-    func connect(to others: [Peer]) {
-        peers.setPeers(others, removed: node.applier.cluster.removedMembers)
+    func connect(to others: [Peer], removed: [MemberID]) {
+        peers.setPeers(others, removed: removed)
     }
 
-    func report(_ event: NodeEvent) { eventLog.write(event, of: node, replica.services) }
+    func report(_ event: NodeEvent) { eventLog.write(event, of: replica.status, replica.services) }
 
     func replicaIsReady() {
         acceptor.start()

@@ -71,7 +71,8 @@ extension Server {
             state.peerURLs = peerURLs
             state.clientURLs = clientListeners.filter(\.servesGRPC).map(\.url)
         }
-        let opened = try open(disk, peerSettings)
+        guard let settings = try nodeSettings(disk, peerSettings) else { return .success(()) }
+        let opened = try open(disk, settings)
         node = opened.node
         peers.start(identity: opened.node.peerIdentity)
         let endpoints = [("client", certificates), ("peer", peerCertificates)]
@@ -187,7 +188,9 @@ extension Server {
     }
 
     /// Returns the node's settings. A member without data first bootstraps from its cluster.
-    private func nodeSettings(_ disk: RealDisk, _ peers: PeerTransportSettings) throws -> NodeSettings {
+    ///
+    /// - Returns: Nil if a shutdown has ended the bootstrap.
+    private func nodeSettings(_ disk: RealDisk, _ peers: PeerTransportSettings) throws -> NodeSettings? {
         var settings = configuration.node
         let (clientURLs, peerURLs) = state.withLock { ($0.clientURLs, $0.peerURLs) }
         let advertisedPeerURLs = configuration.advertisedPeerURLs ?? peerURLs
@@ -202,14 +205,10 @@ extension Server {
             return settings
         }
         try SnapshotRestore.checkNoneIsUnfinished(for: settings, on: disk)
-        let bootstrap = Bootstrap(
-            settings: configuration.bootstrap, peerURLs: advertisedPeerURLs,
-            running: PeerCluster(settings: peers),
-            openRegistry: { [self] registry in
-                try EtcdRegistryStore(registry) { self.state.withLock(\.isShutdownRequested) }
-            }, services: ServiceDiscovery(log: log),
-            urls: URLComparison { [self] in state.withLock(\.isShutdownRequested) }, log: log)
-        try bootstrap.prepare(&settings)
+        let bootstrap = BootstrapThread(configuration.bootstrap, peers: peers, log: log) { [self] in
+            state.withLock(\.isShutdownRequested)
+        }
+        guard let settings = try bootstrap.run(settings, peerURLs: advertisedPeerURLs) else { return nil }
         if try SnapshotRestore.createSeparateLog(for: settings, on: disk) {
             log.warning(
                 "the data directory was restored without --wal-dir; created its WAL with the members in the flags",
@@ -218,8 +217,7 @@ extension Server {
         return settings
     }
 
-    private func open(_ disk: RealDisk, _ peers: PeerTransportSettings) throws -> Node.Opened {
-        let settings = try nodeSettings(disk, peers)
+    private func open(_ disk: RealDisk, _ settings: NodeSettings) throws -> Node.Opened {
         var progress = WorkProgress("opening", unit: "bytes", now: clock.monotonicNanoseconds())
         let opened = try Node.open(
             disk: disk, settings: settings, monotonicNanoseconds: clock.monotonicNanoseconds(),

@@ -1,22 +1,19 @@
 internal import Edge
 internal import EtcdMessages
 internal import GRPCCore
-internal import Platform
 internal import Primitives
 
 /// A registry in another etcd cluster.
-final class EtcdRegistryStore: RegistryStore {
+final class EtcdRegistryStore {
     private let settings: RegistrySettings
-    private let isCancelled: () -> Bool
     private var clients: [EtcdClient]
     /// Index of the client to try first: the last one that succeeded.
     private var current = 0
 
     /// Creates the clients, which connect with the first request.
     ///
-    /// - Parameter isCancelled: Returns true if the process is shutting down, which ends pauses.
     /// - Throws: If an endpoint is malformed, or if the certificates are invalid.
-    init(_ settings: RegistrySettings, isCancelled: @escaping () -> Bool) throws(BootstrapError) {
+    init(_ settings: RegistrySettings) throws(BootstrapError) {
         var certificates: Certificates?
         do throws(CertificateError) {
             if let files = settings.certificates { certificates = try Certificates(files) }
@@ -24,7 +21,6 @@ final class EtcdRegistryStore: RegistryStore {
             throw BootstrapError("\(error)")
         }
         self.settings = settings
-        self.isCancelled = isCancelled
         var addresses: [ListenAddress] = []
         for endpoint in settings.endpoints { addresses.append(try Self.address(endpoint)) }
         clients = addresses.map { address in
@@ -67,16 +63,6 @@ final class EtcdRegistryStore: RegistryStore {
         request.key = key
         request.value = value
         let _: PutResponse = try call("/etcdserverpb.KV/Put", request)
-    }
-
-    func pause(nanoseconds: UInt64) throws(BootstrapError) {
-        var rest = nanoseconds
-        while rest > 0 {
-            if isCancelled() { throw BootstrapError("the server is shutting down") }
-            let slice = min(rest, 100_000_000)
-            Pause.sleep(nanoseconds: slice)
-            rest -= slice
-        }
     }
 
     /// Sends a request to one endpoint after another until one succeeds, starting with the last one that succeeded.

@@ -2,6 +2,7 @@ internal import Apply
 internal import Logging
 internal import Node
 internal import Primitives
+internal import Replica
 
 /// Logs changes of members and versions, in etcd's words (etcd v3.6 `server/etcdserver/api/membership/cluster.go`,
 /// `server/etcdserver/version/monitor.go`).
@@ -22,22 +23,22 @@ struct ClusterLog {
     }
 
     /// Logs the changes since the last call. Must be called in each iteration of the loop. The first call logs nothing.
-    mutating func update(_ node: Node) {
-        let cluster = node.applier.cluster
-        if let last, last.changeCount == cluster.changeCount { return }
+    mutating func update(_ replica: Replica) {
+        if let last, last.changeCount == replica.clusterChangeCount { return }
+        let status = replica.status
         let state = State(
-            changeCount: cluster.changeCount, members: cluster.members, version: cluster.version,
-            schema: cluster.schemaVersion)
+            changeCount: replica.clusterChangeCount, members: status.members, version: status.clusterVersion,
+            schema: status.schemaVersion)
         defer { last = state }
         guard let last else { return }
-        let own: Logger.Metadata = ["cluster-id": "\(node.clusterID)", "local-member-id": "\(node.memberID)"]
+        let own: Logger.Metadata = ["cluster-id": "\(status.clusterID)", "local-member-id": "\(status.memberID)"]
         for line in Self.lines(from: last.members, to: state.members) {
             logger.info("\(line.message)", metadata: own.merging(line.fields) { $1 })
         }
-        logVersions(from: last, to: state, cluster, own)
+        logVersions(from: last, to: state, status, own)
     }
 
-    private func logVersions(from last: State, to state: State, _ cluster: Cluster, _ own: Logger.Metadata) {
+    private func logVersions(from last: State, to state: State, _ status: NodeStatus, _ own: Logger.Metadata) {
         if let version = state.version, version != last.version {
             if let before = last.version {
                 let fields: Logger.Metadata = ["from": "\(Self.short(before))", "to": "\(Self.short(version))"]
@@ -49,7 +50,7 @@ struct ClusterLog {
         }
         guard state.schema != last.schema else { return }
         logger.info("updated storage version", metadata: ["new-storage-version": "\(state.schema)"])
-        if cluster.downgrade.isEnabled, cluster.downgrade.targetVersion.text == state.schema.description {
+        if status.downgrade.isEnabled, status.downgrade.targetVersion.text == state.schema.description {
             logger.info("The server is ready to downgrade", metadata: ["target-version": "\(state.schema)"])
         }
     }

@@ -1,7 +1,7 @@
 internal import Logging
 internal import MVCC
 internal import Node
-internal import Store
+internal import Replica
 
 /// Logs the progress of long compactions, and the end of every compaction (etcd v3.6
 /// `server/storage/mvcc/kvstore_compaction.go`).
@@ -14,11 +14,10 @@ struct CompactionLog {
     }
 
     /// Logs the progress since the last call. Must be called in each iteration of the loop.
-    mutating func update(_ node: Node) {
-        let now = node.now
-        let current = node.mvcc.compactionProgress
+    mutating func update(_ replica: Replica) {
+        let (now, current) = (replica.now, replica.compactionProgress)
         if let done = running, current?.revision != done.revision {
-            finished(done.revision, done.progress, node)
+            finished(done.revision, done.progress, replica.status)
             running = nil
         }
         guard let current else { return }
@@ -32,13 +31,13 @@ struct CompactionLog {
         running = work
     }
 
-    private func finished(_ revision: Int64, _ progress: WorkProgress, _ node: Node) {
+    private func finished(_ revision: Int64, _ progress: WorkProgress, _ status: NodeStatus) {
         logger.info(
             "finished scheduled compaction",
             metadata: [
-                "compact-revision": .stringConvertible(revision), "took": "\(progress.took(now: node.now))",
-                "current-db-size-bytes": .stringConvertible(node.store.sizeByteCount),
-                "current-db-size-in-use-bytes": .stringConvertible(node.store.sizeInUseByteCount),
+                "compact-revision": .stringConvertible(revision), "took": "\(progress.took(now: status.now))",
+                "current-db-size-bytes": .stringConvertible(status.sizeByteCount),
+                "current-db-size-in-use-bytes": .stringConvertible(status.sizeInUseByteCount),
             ])
     }
 }

@@ -13,33 +13,33 @@ struct DefragmentationLog {
     }
 
     /// Logs the progress that the node reports. The first report is the start, and the last one has 100 percent.
-    mutating func note(_ progress: DefragmentationReport, of node: Node) {
+    mutating func note(_ progress: DefragmentationReport, of status: NodeStatus) {
         guard var work = running else {
-            let sizes = StoreSizes(of: node.store)
-            running = (sizes, WorkProgress("defragmentation", unit: "bytes", now: node.now))
-            logger.info("defragmenting", metadata: fields(sizes, node))
+            let sizes = StoreSizes(of: status)
+            running = (sizes, WorkProgress("defragmentation", unit: "bytes", now: status.now))
+            logger.info("defragmenting", metadata: fields(sizes, status))
             return
         }
         if progress.percent == 100 {
-            finished(work.sizes, took: progress.nanoseconds, node)
+            finished(work.sizes, took: progress.nanoseconds, status)
             running = nil
             return
         }
-        if let fields = work.progress.fields(done: progress.byteCount, percent: progress.percent, now: node.now) {
+        if let fields = work.progress.fields(done: progress.byteCount, percent: progress.percent, now: status.now) {
             logger.info("work in progress", metadata: fields)
         }
         running = work
     }
 
-    private func fields(_ sizes: StoreSizes, _ node: Node) -> Logger.Metadata {
+    private func fields(_ sizes: StoreSizes, _ status: NodeStatus) -> Logger.Metadata {
         var fields = sizes.fields
-        fields["path"] = "\(node.settings.storePath)"
+        fields["path"] = "\(status.settings.storePath)"
         return fields
     }
 
-    private func finished(_ before: StoreSizes, took nanoseconds: UInt64, _ node: Node) {
-        let sizes = StoreSizes(of: node.store)
-        var fields = fields(sizes, node)
+    private func finished(_ before: StoreSizes, took nanoseconds: UInt64, _ status: NodeStatus) {
+        let sizes = StoreSizes(of: status)
+        var fields = fields(sizes, status)
         fields["current-db-size-bytes-diff"] = .stringConvertible(sizes.byteCount - before.byteCount)
         fields["current-db-size-in-use-bytes-diff"] = .stringConvertible(sizes.inUseByteCount - before.inUseByteCount)
         fields["took"] = "\(GoText.duration(Int64(clamping: nanoseconds)))"

@@ -19,10 +19,10 @@ struct EventLog {
     /// Logs an event.
     ///
     /// - Parameter services: The services, which describe the requests of calls in progress.
-    mutating func write(_ event: NodeEvent, of node: Node, _ services: EtcdServices) {
+    mutating func write(_ event: NodeEvent, of status: NodeStatus, _ services: EtcdServices) {
         switch event {
         case .slowRequest(let request):
-            logger.warning("apply request took too long", metadata: fields(of: request, node.measurements, services))
+            logger.warning("apply request took too long", metadata: fields(of: request, status.measurements, services))
         case .entrySkipped(let index, let error):
             logger.error(
                 "skipped a log entry; the data of this member may differ from that of the others",
@@ -31,8 +31,8 @@ struct EventLog {
             logger.info(
                 "starting compact hash check",
                 metadata: [
-                    "local-member-id": "\(node.memberID)",
-                    "timeout": "\(GoText.duration(Int64(clamping: node.settings.requestTimeoutNanoseconds)))",
+                    "local-member-id": "\(status.memberID)",
+                    "timeout": "\(GoText.duration(Int64(clamping: status.settings.requestTimeoutNanoseconds)))",
                 ])
         case .finishedCompactionCheck(let count):
             logger.info(
@@ -41,26 +41,26 @@ struct EventLog {
         case .invalidPassword(let user): logger.info("invalid password", metadata: ["user-name": "\(user.text)"])
         case .invalidTokens(let count):
             logger.warning("invalid auth token", metadata: ["count": .stringConvertible(count)])
-        case .defragmentation(let report): defragmentationLog.note(report, of: node)
+        case .defragmentation(let report): defragmentationLog.note(report, of: status)
         case .snapshotRejected(let reason):
             logger.warning("rejected a snapshot from the leader", metadata: ["reason": "\(reason)"])
         case .indexNotSaved(let reason):
             logger.warning("failed to save the key index", metadata: ["error": "\(reason)"])
         case .spaceIsLow:
-            logger.warning("the database is close to its quota", metadata: StoreSizes(of: node.store).fields)
+            logger.warning("the database is close to its quota", metadata: StoreSizes(of: status).fields)
         case .compactedForSpace(let revision):
             logger.warning(
                 "compacted the history because space is low",
                 metadata: ["compact-revision": .stringConvertible(revision)])
-        case .disarmedNoSpace: logger.info("cleared the NOSPACE alarm", metadata: StoreSizes(of: node.store).fields)
+        case .disarmedNoSpace: logger.info("cleared the NOSPACE alarm", metadata: StoreSizes(of: status).fields)
         case .backupFailed(let reason): logger.warning("backup failed", metadata: ["error": "\(reason)"])
         case .backupStarted(let revision):
             logger.info("saved a backup snapshot", metadata: ["revision": .stringConvertible(revision)])
         case .snapshotInstalled(let index):
             logger.info("applied snapshot", metadata: ["snapshot-index": .stringConvertible(index.rawValue)])
         case .skippedDefragmentation:
-            let threshold = node.settings.bootstrapDefragmentationByteCount
-            var fields = StoreSizes(of: node.store).fields
+            let threshold = status.settings.bootstrapDefragmentationByteCount
+            var fields = StoreSizes(of: status).fields
             fields["bootstrap-defrag-threshold-bytes"] = .stringConvertible(threshold)
             fields["bootstrap-defrag-threshold"] = "\(GoText.size(threshold))"
             logger.info("Skipping defragmentation", metadata: fields)

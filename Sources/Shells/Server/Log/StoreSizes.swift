@@ -1,5 +1,5 @@
 internal import Logging
-internal import Store
+internal import Node
 
 /// Sizes of the backend for the log, with etcd's fields (etcd v3.6 `server/storage/backend/backend.go`).
 struct StoreSizes {
@@ -7,9 +7,9 @@ struct StoreSizes {
     /// Size without free pages.
     let inUseByteCount: Int
 
-    init(of store: Store) {
-        byteCount = store.sizeByteCount
-        inUseByteCount = store.sizeInUseByteCount
+    init(of status: NodeStatus) {
+        byteCount = status.sizeByteCount
+        inUseByteCount = status.sizeInUseByteCount
     }
 
     var fields: Logger.Metadata {

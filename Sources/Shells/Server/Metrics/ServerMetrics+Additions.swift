@@ -12,10 +12,10 @@ extension ServerMetrics {
                 frontEnds.lockedNanoseconds.map { [MetricSample(Double($0) / 1e9, [])] } ?? []),
             .gauge(
                 "martlet_response_budget_used_bytes", "Memory of the large responses that are being read or sent.",
-                node.responses.usedByteCount),
+                status.responseByteCount),
             .gauge(
                 "martlet_waiting_ranges", "The number of long ranges that wait for others.",
-                node.longRanges.waitingCount),
+                status.waitingRangeCount),
             .gauge(
                 "martlet_overload_running_bytes", "The estimated cost of the KV requests in progress.",
                 services.admission.runningCost),
@@ -29,7 +29,7 @@ extension ServerMetrics {
     }
 
     var backupFamilies: [MetricFamily] {
-        guard let backups = node.backups else { return [] }
+        guard let backups = status.backups, let settings = status.settings.backups else { return [] }
         return [
             .gauge(
                 "martlet_backup_last_success_timestamp_seconds", "The time of the newest saved state.",
@@ -40,7 +40,7 @@ extension ServerMetrics {
             .gauge("martlet_backup_revision", "The newest saved revision.", backups.savedRevision),
             .gauge(
                 "martlet_backup_interval_seconds", "The time between two backups.",
-                backups.settings.intervalNanoseconds / 1_000_000_000),
+                settings.intervalNanoseconds / 1_000_000_000),
             .counter("martlet_backup_failures_total", "The total number of failed backups.", backups.failureCount),
         ]
     }

@@ -20,13 +20,13 @@ extension ServerMetrics {
         [
             .gauge(
                 "etcd_mvcc_db_total_size_in_bytes",
-                "Total size of the underlying database physically allocated in bytes.", node.store.sizeByteCount),
+                "Total size of the underlying database physically allocated in bytes.", status.sizeByteCount),
             .gauge(
                 "etcd_mvcc_db_total_size_in_use_in_bytes",
-                "Total size of the underlying database logically in use in bytes.", node.store.sizeInUseByteCount),
+                "Total size of the underlying database logically in use in bytes.", status.sizeInUseByteCount),
             .gauge(
                 "etcd_mvcc_db_open_read_transactions", "The number of currently open read transactions",
-                node.store.openViewCount),
+                status.openViewCount),
             .histogram(
                 "etcd_disk_backend_commit_duration_seconds", "The latency distributions of commit called by backend.",
                 timings.commits),
@@ -44,10 +44,10 @@ extension ServerMetrics {
             .gauge(
                 "etcd_disk_defrag_inflight",
                 "Whether or not defrag is active on the member. 1 means active, 0 means not.",
-                node.defragmentation.isRunning),
+                status.isDefragmenting),
             .histogram(
                 "etcd_disk_backend_defrag_duration_seconds", "The latency distribution of backend defragmentation.",
-                node.measurements.defragmentationTimes),
+                status.measurements.defragmentationTimes),
         ]
     }
 
@@ -55,10 +55,10 @@ extension ServerMetrics {
         [
             .gauge(
                 "etcd_server_snapshot_apply_in_progress_total",
-                "1 if the server is applying the incoming snapshot. 0 if none.", node.snapshotInstaller.isInstalling),
+                "1 if the server is applying the incoming snapshot. 0 if none.", status.isInstallingSnapshot),
             .histogram(
                 "etcd_disk_backend_snapshot_duration_seconds", "The latency distribution of backend snapshots.",
-                node.measurements.snapshotTimes),
+                status.measurements.snapshotTimes),
             .histogram(
                 "etcd_snap_fsync_duration_seconds", "The latency distributions of fsync called by snap.",
                 timings.snapshotFiles),

@@ -7,18 +7,18 @@ internal import Store
 /// Metrics of keys and compactions.
 extension ServerMetrics {
     var keyFamilies: [MetricFamily] {
-        let counts = node.mvcc.counts
+        let counts = status.keyOperations
         return [
             .counter("etcd_mvcc_range_total", "Total number of ranges seen by this member.", counts.rangeCount),
             .counter("etcd_mvcc_put_total", "Total number of puts seen by this member.", counts.putCount),
             .counter("etcd_mvcc_delete_total", "Total number of deletes seen by this member.", counts.deleteCount),
             .counter("etcd_mvcc_txn_total", "Total number of txns seen by this member.", counts.txnCount),
-            .gauge("etcd_debugging_mvcc_keys_total", "Total number of keys.", node.mvcc.keyCount),
+            .gauge("etcd_debugging_mvcc_keys_total", "Total number of keys.", status.keyCount),
             .gauge(
                 "etcd_debugging_mvcc_total_put_size_in_bytes",
                 "The total size of put kv pairs seen by this member.", counts.putByteCount),
             .gauge(
-                "etcd_debugging_mvcc_current_revision", "The current revision of store.", node.mvcc.currentRevision),
+                "etcd_debugging_mvcc_current_revision", "The current revision of store.", status.currentRevision),
             .histogram(
                 "etcd_mvcc_hash_duration_seconds", "The latency distribution of storage hash operation.",
                 timings.hashes),
@@ -29,14 +29,14 @@ extension ServerMetrics {
     }
 
     var compactionFamilies: [MetricFamily] {
-        let measurements = node.measurements
+        let measurements = status.measurements
         return [
             .gauge(
                 "etcd_debugging_mvcc_compact_revision", "The revision of the last compaction in store.",
-                node.mvcc.compactedRevision),
+                status.compactedRevision),
             .counter(
                 "etcd_debugging_mvcc_db_compaction_keys_total", "Total number of db keys compacted.",
-                node.mvcc.counts.compactedRecordCount),
+                status.keyOperations.compactedRecordCount),
             .gauge(
                 "etcd_debugging_mvcc_db_compaction_last",
                 "The unix time of the last db compaction. Resets to 0 on start.", lastCompactionUnixSeconds),
@@ -54,7 +54,7 @@ extension ServerMetrics {
 
     /// The time of the last compaction, converted from the monotonic clock; 0 if there was none.
     private var lastCompactionUnixSeconds: Int64 {
-        guard let last = node.measurements.lastCompaction else { return 0 }
+        guard let last = status.measurements.lastCompaction else { return 0 }
         let nanosecondsAgo = Int64(clamping: clock.monotonicNanoseconds() &- last)
         return (clock.unixNanoseconds() - nanosecondsAgo) / 1_000_000_000
     }

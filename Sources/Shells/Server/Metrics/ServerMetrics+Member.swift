@@ -9,14 +9,15 @@ internal import Raft
 /// Metrics of the member, its cluster and its proposals.
 extension ServerMetrics {
     var memberFamilies: [MetricFamily] {
-        let cluster = node.applier.cluster
-        let (version, id) = (node.etcdVersion, "\(node.memberID)")
-        let quota = node.settings.quotaByteCount
+        let (version, id) = (status.etcdVersion, "\(status.memberID)")
+        let quota = status.settings.quotaByteCount
         return [
             MetricFamily(
                 .gauge, "etcd_cluster_version",
                 "Which version is running. 1 for 'cluster_version' label with current cluster version",
-                cluster.version.map { [MetricSample(1, [MetricLabel("cluster_version", "\($0.major).\($0.minor)")])] }
+                status.clusterVersion.map {
+                    [MetricSample(1, [MetricLabel("cluster_version", "\($0.major).\($0.minor)")])]
+                }
                     ?? []),
             .text(
                 "etcd_server_version",
@@ -31,18 +32,18 @@ extension ServerMetrics {
                 "Server or member ID in hexadecimal format. 1 for 'server_id' label with current ID.",
                 label: "server_id", id),
             .gauge(
-                "etcd_server_has_leader", "Whether or not a leader exists. 1 is existence, 0 is not.", node.hasLeader),
+                "etcd_server_has_leader", "Whether or not a leader exists. 1 is existence, 0 is not.", status.hasLeader),
             .gauge(
                 "etcd_server_is_leader", "Whether or not this member is a leader. 1 if is, 0 otherwise.",
-                node.raft.role == .leader),
+                status.isLeader),
             .gauge(
                 "etcd_server_is_learner", "Whether or not this member is a learner. 1 if is, 0 otherwise.",
-                node.isLearner),
+                status.isLearner),
             .counter(
                 "etcd_server_heartbeat_send_failures_total",
                 "The total number of leader heartbeat send failures (likely overloaded from slow disk).",
-                node.measurements.lateHeartbeatCount),
-            .gauge("etcd_debugging_auth_revision", "The current revision of auth store.", node.applier.auth.revision),
+                status.measurements.lateHeartbeatCount),
+            .gauge("etcd_debugging_auth_revision", "The current revision of auth store.", status.authRevision),
             .gauge(
                 "etcd_server_quota_backend_bytes", "Current backend storage quota size in bytes.",
                 quota == 0 ? Quota.defaultByteCount : quota),
@@ -52,14 +53,14 @@ extension ServerMetrics {
                 featureSamples),
             MetricFamily(
                 .gauge, "etcd_network_known_peers", "The current number of known peers.",
-                cluster.members.map { member in
+                status.members.map { member in
                     MetricSample(1, [MetricLabel("Local", id), MetricLabel("Remote", "\(member.id)")])
                 }),
             MetricFamily(
                 .gauge, "etcd_debugging_server_alarms",
                 "Alarms for every member in cluster. 1 for 'server_id' label with current ID. "
                     + "2 for 'alarm_type' label with type of this alarm",
-                node.applier.alarms.alarms.map { alarm in
+                status.alarms.map { alarm in
                     MetricSample(
                         1,
                         [
@@ -75,11 +76,11 @@ extension ServerMetrics {
             .counter(
                 "etcd_server_learner_promote_successes",
                 "The total number of successful learner promotions while this member is leader.",
-                node.measurements.promotionCount),
+                status.measurements.promotionCount),
             MetricFamily(
                 .counter, "etcd_server_learner_promote_failures",
                 "The total number of failed learner promotions (likely learner not ready) while this member is leader.",
-                node.measurements.failedPromotions.map { MetricSample($0.count, [MetricLabel("Reason", $0.reason)]) }),
+                status.measurements.failedPromotions.map { MetricSample($0.count, [MetricLabel("Reason", $0.reason)]) }),
         ]
     }
 
@@ -103,17 +104,17 @@ extension ServerMetrics {
     }
 
     var proposalFamilies: [MetricFamily] {
-        let measurements = node.measurements
+        let measurements = status.measurements
         return [
             .gauge(
                 "etcd_server_proposals_committed_total", "The total number of consensus proposals committed.",
-                node.raft.log.committedIndex.rawValue),
+                status.committedIndex.rawValue),
             .gauge(
                 "etcd_server_proposals_applied_total", "The total number of consensus proposals applied.",
-                node.raft.log.appliedIndex.rawValue),
+                status.appliedIndex.rawValue),
             .gauge(
                 "etcd_server_proposals_pending", "The current number of pending proposals to commit.",
-                node.proposals.pendingCount),
+                status.pendingProposalCount),
             .counter(
                 "etcd_server_proposals_failed_total", "The total number of failed proposals seen.",
                 measurements.failedProposalCount),
@@ -131,7 +132,7 @@ extension ServerMetrics {
     }
 
     var applyFamilies: [MetricFamily] {
-        let measurements = node.measurements
+        let measurements = status.measurements
         var applies: [MetricSample] = []
         for operation in AppliedOperation.allCases {
             for succeeded in [false, true] {

@@ -8,7 +8,7 @@ extension ServerMetrics {
     var networkFamilies: [MetricFamily] {
         let state = peerCounts.state
         let peers = state.peers.sorted { $0.key < $1.key }
-        let local = "\(node.memberID)"
+        let local = "\(status.memberID)"
         func family(
             _ kind: MetricFamily.Kind, _ name: String, _ help: String, _ label: String,
             _ value: (PeerCounts.Peer) -> UInt64

@@ -6,7 +6,7 @@ internal import Watch
 /// Metrics of watches and leases.
 extension ServerMetrics {
     var watchFamilies: [MetricFamily] {
-        let counters = node.watches.counters
+        let counters = status.watches
         return [
             .gauge("etcd_debugging_mvcc_watch_stream_total", "Total number of watch streams.", counters.streamCount),
             .gauge("etcd_debugging_mvcc_watcher_total", "Total number of watchers.", counters.watcherCount),
@@ -23,7 +23,7 @@ extension ServerMetrics {
     }
 
     var leaseFamilies: [MetricFamily] {
-        let counters = node.leases.counters
+        let counters = status.leases
         return [
             .counter(
                 "etcd_debugging_lease_granted_total", "The total number of granted leases.", counters.grantedCount),

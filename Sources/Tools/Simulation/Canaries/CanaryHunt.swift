@@ -101,6 +101,7 @@ package struct CanaryHunt: Sendable {
             case .lentViewsReleasedEarly: Self(.member, 60, "large-keys=1")
             case .gatewayStreamsStall: Self(.member, 60)
             case .frontEndsStayPaused: Self(.cluster, 10, "front-ends=2,watches=3")
+            case .lostMembersFoundAgain, .lostMembersJoinAgain, .registrationOrderIgnored: Self(.cluster, 30)
             case .usageKeepsReplacedRecords: Self(.cluster, 10)
             case .shutdownKeepsLeadership, .shutdownKeepsStreams, .shutdownSkipsCommit: Self(.cluster, 10)
             case .shutdownWaitsForDisk:

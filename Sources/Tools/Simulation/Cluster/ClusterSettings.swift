@@ -67,6 +67,8 @@ package struct ClusterSettings: Equatable, Sendable {
     /// Number of revisions that members keep when they manage their space themselves; 0 if only the operator does.
     package var spaceRetention = 0
     package var frontEndCount = 1
+    /// 1 if the founders discover each other in a registry; 0 if their flags list them.
+    package var usesRegistry = 0
     /// Number of revisions that auto compaction keeps; 0 to disable it.
     package var autoCompactionRevisions = 0
     /// Maximum time that a member needs to prepare a received snapshot, in nanoseconds.
@@ -125,6 +127,7 @@ package struct ClusterSettings: Equatable, Sendable {
         faults.leaveOut(FaultMix.third, &entropy)
         if entropy.below(3) == 0 { frontEndCount = 2 + entropy.below(3) }
         if quotaByteCount > 0, entropy.below(2) == 0 { spaceRetention = 1 + entropy.below(30) }
+        if entropy.below(4) == 0 { usesRegistry = 1 }
     }
 
     /// Draws the settings that were added later. They are drawn after the others so that existing seeds change little.
@@ -244,6 +247,8 @@ package struct FaultMix: Equatable, Sendable {
     package var shutdown = 8
     /// A sync never returns.
     package var hungDisk = 2
+    /// A second process starts with the flags of a member and an empty disk.
+    package var lostData = 3
 
     package init() {}
 
@@ -277,7 +282,7 @@ package struct FaultMix: Equatable, Sendable {
         [\.ring, \.swizzle, \.breakStreams, \.changeClockRate]
     }
 
-    fileprivate static var third: [WritableKeyPath<FaultMix, Int>] { [\.shutdown, \.hungDisk] }
+    fileprivate static var third: [WritableKeyPath<FaultMix, Int>] { [\.shutdown, \.hungDisk, \.lostData] }
 
     var sum: Int { Self.all.reduce(0) { $0 + self[keyPath: $1] } }
 }

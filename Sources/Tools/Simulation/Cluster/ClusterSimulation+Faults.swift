@@ -48,6 +48,7 @@ extension ClusterSimulation {
         if falls(in: mix.changeClockRate, "clock rate") { return changeClockRate() }
         if falls(in: mix.shutdown, "shutdown") { return try shutDown() }
         if falls(in: mix.hungDisk, "hung disk") { return hangDisk() }
+        if falls(in: mix.lostData, "start without data") { return startWithLostData() }
         failDisk(falls)
     }
 
@@ -60,6 +61,13 @@ extension ClusterSimulation {
     }
 
     var randomHost: Int? { usableHosts.isEmpty ? nil : usableHosts[chance.below(usableHosts.count)] }
+
+    /// The running member that has applied the most entries.
+    var newestMember: SimulatedMember? {
+        usableHosts.compactMap { hosts[$0].member }.max {
+            $0.node.raft.log.appliedIndex < $1.node.raft.log.appliedIndex
+        }
+    }
 
     var leaderIndex: Int? {
         // If several members consider themselves leader, the latest term counts.
@@ -263,10 +271,7 @@ extension ClusterSimulation {
     ///
     /// - Returns: True if there were any.
     func meetMembers() throws(SimulationFailure) -> Bool {
-        let members = usableHosts.compactMap { hosts[$0].member }
-        guard let newest = members.max(by: { $0.node.raft.log.appliedIndex < $1.node.raft.log.appliedIndex }) else {
-            return false
-        }
+        guard let newest = newestMember else { return false }
         let cluster = newest.node.applier.cluster
         var found = false
         for host in hosts where !host.isRemoved && host.id != .none && cluster.isRemoved(host.id) {
@@ -277,11 +282,7 @@ extension ClusterSimulation {
         for joiner in cluster.members where !hosts.contains(where: { $0.peerURL == joiner.peerURLs.first }) {
             let name = "n\(hosts.count)"
             addHost(name, joiner.peerURLs.first ?? [])
-            var members = cluster.members
-            for index in members.indices where members[index].id == joiner.id {
-                members[index].name = Bytes(text: name)
-            }
-            hosts[hosts.count - 1].joins = .join(newest.node.clusterID, members)
+            hosts[hosts.count - 1].addedID = joiner.id
             try start(hosts[hosts.count - 1])
             found = true
         }

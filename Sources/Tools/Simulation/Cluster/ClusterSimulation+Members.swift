@@ -17,11 +17,13 @@ extension ClusterSimulation {
         if comparesHashes { nodeSettings.corruptionCheckIntervalNanoseconds = 5_000_000_000 }
         nodeSettings.name = host.name
         nodeSettings.peerURLs = [host.peerURL.text]
-        nodeSettings.clusterStart = host.joins ?? .newCluster(initialMembers)
+        nodeSettings.clusterStart = host.bootstrapped?.clusterStart ?? .newCluster(initialMembers)
+        nodeSettings.clusterVersion = host.bootstrapped?.clusterVersion
         return nodeSettings
     }
 
     func start(_ host: SimulatedHost) throws(SimulationFailure) {
+        guard host.bootstrapped != nil else { return beginBootstrap(host) }
         trace.add("start", [now], host.name)
         if Canary.storesOutdated.isChosen { host.restoreStore(nodeSettings(of: host).storePath) }
         do throws(NodeError) {
@@ -97,7 +99,9 @@ extension ClusterSimulation {
         for (number, response) in member.takeHealthResponses() {
             try handleHealth(CallNumber(rawValue: number), response, host)
         }
-        for (number, response) in member.takePeerResponses() { respond(to: number, response, from: host) }
+        for (number, response) in member.takePeerResponses() where !continueBootstrap(number, response) {
+            respond(to: number, response, from: host)
+        }
         try send(member.takeOutgoing(), from: host)
         if let error = member.stopError {
             try stopped(position, error)

@@ -36,6 +36,7 @@ extension ClusterSimulation {
         package var coreCount = 0
         /// Number of processes that ended after a shutdown request.
         package var shutdownCount = 0
+        package var bootstrapCount = 0
         /// Number of times two members had the same state after the same entry.
         package var comparisonCount = 0
         package var eventCount = 0

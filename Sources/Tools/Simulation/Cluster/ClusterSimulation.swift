@@ -67,6 +67,8 @@ package final class ClusterSimulation {
     /// The connections that members have been notified of.
     var connections: Set<SimulatedNetwork<ClusterPacket>.Link> = []
     var joinerCount = 0
+    var starters: [Starter] = []
+    var registry = SimulatedRegistry()
     /// Members that have stopped after their removal. Those that applied it may be down when the process ends.
     var knownRemovals: Set<MemberID> = []
     /// Time of the latest request for a membership change; nil if there was none.
@@ -288,6 +290,7 @@ package final class ClusterSimulation {
         case loss
         case space
         case read
+        case bootstrap(Int)
     }
 
     /// Processes the next event.
@@ -308,6 +311,7 @@ package final class ClusterSimulation {
         case .loss: try reportLosses()
         case .space: try remedySpace()
         case .read: try readChunks()
+        case .bootstrap(let index): try advanceBootstrap(index)
         }
     }
 
@@ -316,6 +320,9 @@ package final class ClusterSimulation {
         var (time, event) = (network.nextArrival ?? .max, Event.arrival)
         for (index, host) in hosts.enumerated() {
             if let next = host.nextTime(now: now), next < time { (time, event) = (next, .host(index)) }
+        }
+        for index in starters.indices where starters[index].time < time {
+            (time, event) = (starters[index].time, .bootstrap(index))
         }
         if isSendingRequests {
             for (client, next) in nextRequestTimes.enumerated() {

@@ -48,8 +48,10 @@ final class SimulatedHost {
     private(set) var voters: [UInt64] = []
     /// The voters of each configuration that the last process used or had in its log.
     private var lastVoters: [[UInt64]] = []
-    /// How a member with an empty disk joins the cluster; nil for the initial members.
-    var joins: ClusterStart?
+    /// The ID that the cluster has given to a member that joins; nil for the initial members.
+    var addedID: MemberID?
+    /// The result of the bootstrap; nil until it has succeeded.
+    var bootstrapped: NodeSettings?
 
     /// Damage to the disk that has not been detected yet.
     var damage: DiskDamage.Applied?

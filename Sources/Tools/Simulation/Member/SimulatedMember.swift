@@ -86,8 +86,7 @@ final class SimulatedMember {
             services: EtcdServices(
                 node: opened.node,
                 transports: Transports(grpc: calls, certificates: calls, gateway: transport.gateway?.transport),
-                settings: serviceSettings, post: { [releases] in releases.add($0) }),
-            monitoring: MonitoringAPI(member: opened.node, scrape: { _ in { [] } }))
+                settings: serviceSettings, post: { [releases] in releases.add($0) }))
         // The backend file must be valid at every start, whatever happened before.
         do throws(StoreError) {
             try node.store.check()
@@ -397,6 +396,6 @@ extension SimulatedMember: ReplicaEnvironment {
     }
 
     // The simulated network determines the connections from the members that are running.
-    func connect(to peers: [Peer]) {}
+    func connect(to peers: [Peer], removed: [MemberID]) {}
     func report(_ event: NodeEvent) {}
 }

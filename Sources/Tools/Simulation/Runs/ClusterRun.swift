@@ -31,6 +31,7 @@ package enum ClusterRun: SeededRun {
                 "snapshots sent": outcome.installationCount, "packets": outcome.deliveredPacketCount,
                 "alarms taken back": outcome.alarmCount, "states compared": outcome.comparisonCount,
                 "cores at rest": outcome.coreCount, "shutdowns completed": outcome.shutdownCount,
+                "bootstraps completed": outcome.bootstrapCount,
             ])
         // Time is counted minute by minute, without the final phase in which all faults are repaired.
         result.countedNanoseconds = outcome.countedNanoseconds
@@ -84,6 +85,8 @@ extension ClusterSettings: DrawnSettings {
             .init("faults.change-clock-rate", \.faults.changeClockRate, smallest: 0),
             .init("faults.shutdown", \.faults.shutdown, smallest: 0),
             .init("faults.hung-disk", \.faults.hungDisk, smallest: 0),
+            .init("faults.lost-data", \.faults.lostData, smallest: 0),
+            .init("registry", \.usesRegistry, smallest: 0),
             .init("disks.error", \.disks.error, smallest: 0),
             .init("disks.full", \.disks.full, smallest: 0),
             .init("disks.lost-write", \.disks.lostWrite, smallest: 0),

@@ -4,38 +4,44 @@ import Node
 import Primitives
 import Testing
 
-@testable import Server
+@testable import Configuration
 
 /// Discovery of the members of a new cluster by keys in another etcd.
 @Suite struct ClusterRegistryTests {
     /// A registry in memory. A test defines what happens while a member waits.
-    private final class Keys: RegistryStore {
+    private final class Keys {
         private(set) var records: [KeyValue] = []
         private var revision: Int64 = 1
         var failureCount = 0
         var pauses: [UInt64] = []
-        var whileWaiting: (Keys) throws(BootstrapError) -> Void = { _ throws(BootstrapError) in
-            throw BootstrapError("shutting down")
-        }
-        private(set) var isClosed = false
+        var whileWaiting: (Keys) -> Void = { _ in }
 
         init(size: String?) {
             if let size { put("_config/size", size) }
         }
 
         func put(_ key: String, _ value: String) {
-            try? write(Bytes(text: "/_etcd/registry/tok/\(key)"), Bytes(text: value))
+            write(Bytes(text: "/_etcd/registry/tok/\(key)"), Bytes(text: value))
         }
 
-        func read(_ key: Bytes, isPrefix: Bool) throws(EtcdError) -> [KeyValue] {
-            if failureCount > 0 {
+        func response(to request: BootstrapRequest) -> BootstrapResponse {
+            switch request {
+            case .read where failureCount > 0:
                 failureCount -= 1
-                throw .timeout
+                return .failed("timeout")
+            case .read(let key, let isPrefix):
+                return .records(records.filter { isPrefix ? $0.key.starts(with: key) : $0.key == key })
+            case .write(let key, let value): write(key, value)
+            case .pause(let nanoseconds):
+                pauses.append(nanoseconds)
+                // Longer pauses are retries after failures.
+                if nanoseconds < 1_000_000_000 { whileWaiting(self) }
+            case .get, .addresses, .services: return .failed("no other member runs")
             }
-            return records.filter { isPrefix ? $0.key.starts(with: key) : $0.key == key }
+            return .done
         }
 
-        func write(_ key: Bytes, _ value: Bytes) throws(EtcdError) {
+        private func write(_ key: Bytes, _ value: Bytes) {
             revision += 1
             var record = KeyValue()
             record.key = key
@@ -44,30 +50,20 @@ import Testing
             records.removeAll { $0.key == key }
             records.append(record)
         }
-
-        func pause(nanoseconds: UInt64) throws(BootstrapError) {
-            pauses.append(nanoseconds)
-            // Longer pauses are retries after failures.
-            if nanoseconds < 1_000_000_000 { try whileWaiting(self) }
-        }
-
-        func close() { isClosed = true }
-    }
-
-    /// A cluster that does not respond.
-    private struct NoCluster: RunningCluster {
-        func members(
-            at urls: [String], timeoutNanoseconds: UInt64, isExpected: Bool
-        ) -> (id: ClusterID, members: [ClusterMember])? { nil }
-        func clusterVersion(at urls: [String]) -> EtcdVersion? { nil }
-        func isDowngrading(at urls: [String]) -> Bool? { nil }
     }
 
     private func join(_ keys: Keys, _ id: UInt64 = 0xa, _ member: String = "a=http://a:1") -> Result<
         String, BootstrapError
     > {
         Result { () throws(BootstrapError) in
-            try ClusterRegistry(store: keys, token: "tok").join(MemberID(id), member).description
+            var registry = ClusterRegistry(token: "tok", id: MemberID(id), description: member)
+            var (response, log): (BootstrapResponse?, [BootstrapLogLine]) = (nil, [])
+            while true {
+                switch try registry.advance(response, log: &log) {
+                case .request(let request): response = keys.response(to: request)
+                case .complete(let cluster): return cluster.description
+                }
+            }
         }
     }
 
@@ -81,7 +77,7 @@ import Testing
 
     @Test func theFirstMemberWaitsForTheOthers() {
         let keys = Keys(size: "3")
-        keys.whileWaiting = { keys throws(BootstrapError) in
+        keys.whileWaiting = { keys in
             if keys.pauses.count == 2 { keys.put("members/b", "b=http://b:1") }
             if keys.pauses.count == 3 { keys.put("members/nonsense", "no URL") }
             if keys.pauses.count == 4 { keys.put("members/c", "c=http://c:1") }
@@ -126,21 +122,15 @@ import Testing
         #expect(keys.pauses.map { $0 / 1_000_000_000 } == [2, 4, 8, 16, 32, 64, 128, 256, 256, 256])
     }
 
-    @Test func aShutdownEndsTheWait() {
-        #expect(join(Keys(size: "2")) == .failure(BootstrapError("failed to join discovery cluster (shutting down)")))
-    }
-
     @Test func theTokenIsAlsoTheClusterToken() throws {
         let keys = Keys(size: "2")
         keys.put("members/b", "b=http://b:1")
-        var settings = BootstrapSettings()
-        settings.source = .registry(RegistrySettings(endpoints: ["d:1"], token: "tok"))
         var node = NodeSettings(dataDirectory: "/data")
         node.name = "a"
         let urls = [try ServerURL("http://a:1")]
-        try Bootstrap(settings: settings, peerURLs: urls, running: NoCluster(), openRegistry: { _ in keys })
-            .prepare(&node)
-        #expect(node.clusterToken == "tok" && keys.isClosed)
+        var bootstrap = Bootstrap(source: .registry(token: "tok"), isExisting: false, peerURLs: urls, node: node)
+        node = try bootstrap.run(keys.response)
+        #expect(node.clusterToken == "tok")
         #expect(
             node.clusterStart
                 == .newCluster([
@@ -150,11 +140,5 @@ import Testing
         // The key contains the future ID of the member.
         let id = MemberID(peerURLs: [Bytes(text: "http://a:1")], clusterToken: Bytes(text: "tok"), unixSeconds: nil)
         #expect(keys.records.contains { $0.key == Bytes(text: "/_etcd/registry/tok/members/\(id)") })
-    }
-
-    @Test(arguments: ["unix:///x", "a", "a:b"])
-    func unsupportedEndpoints(endpoint: String) {
-        let settings = RegistrySettings(endpoints: [endpoint], token: "tok")
-        #expect(throws: BootstrapError.self) { try EtcdRegistryStore(settings, isCancelled: { false }) }
     }
 }

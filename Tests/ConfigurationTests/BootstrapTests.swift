@@ -1,73 +1,72 @@
 import Apply
+import Configuration
+import HTTPMessages
 import Node
-import Platform
+import PeerProtocol
 import Primitives
 import Testing
 
-@testable import Server
-
 /// Bootstrap of a member without data, and its errors in etcd's words.
 @Suite struct BootstrapTests {
+    private typealias ServiceRecord = (host: String, port: UInt16)
+
     /// A fake cluster with responses that a test defines.
-    private struct FakeCluster: RunningCluster {
+    private struct FakeCluster {
         var members: (id: ClusterID, members: [ClusterMember])?
-        /// Cluster versions by the first URL of a member.
+        /// Cluster versions by URL.
         var versions: [String: String] = [:]
         var isDowngradeEnabled = false
 
-        func members(
-            at urls: [String], timeoutNanoseconds: UInt64, isExpected: Bool
-        ) -> (id: ClusterID, members: [ClusterMember])? {
-            urls.isEmpty ? nil : members
+        func response(_ url: String, _ path: String) -> BootstrapResponse {
+            guard let (id, members) = members else { return .failed("connection refused") }
+            let body =
+                switch path {
+                case "/members": PeerReports.members(members)
+                case "/version": Bytes(text: #"{"etcdserver":"3.6.0","etcdcluster":"\#(versions[url] ?? "")"}"#)
+                default: Bytes(text: "\(isDowngradeEnabled)")
+                }
+            return .http(HTTPResponse(200, fields: [HTTPField(PeerHeader.clusterID, "\(id)")], body: body))
         }
-        func clusterVersion(at urls: [String]) -> EtcdVersion? {
-            urls.first.flatMap { versions[$0] }.flatMap { EtcdVersion($0) }
-        }
-        func isDowngrading(at urls: [String]) -> Bool? { isDowngradeEnabled }
     }
 
     /// The settings of a member that bootstraps.
     private struct Member {
         var name: String
         var urls: String
-        var bootstrap = BootstrapSettings()
+        var source = Bootstrap.Source.onlyThisMember
+        var isExisting = false
         var etcdVersion: EtcdVersion?
     }
 
     private func prepared(
-        _ member: Member, _ running: FakeCluster = FakeCluster(), registry: (any RegistryStore)? = nil,
+        _ member: Member, _ running: FakeCluster = FakeCluster(),
         services: [String: [ServiceRecord]] = [:], addresses: [String: String] = [:]
     ) throws -> NodeSettings {
-        let urls = try ServerURL.list(member.urls)
-        var bootstrap = Bootstrap(settings: member.bootstrap, peerURLs: urls, running: running) { _ in
-            guard let registry else { throw BootstrapError("there is no registry") }
-            return registry
-        }
-        let resolve: (String) throws(NameResolver.Failure) -> String = { host throws(NameResolver.Failure) in
-            guard let address = addresses[host] else { throw NameResolver.Failure("lookup \(host): no such host") }
-            return address
-        }
-        bootstrap.urls.resolve = { host throws(NameResolver.Failure) in [try resolve(host)] }
-        bootstrap.services.resolve = resolve
-        bootstrap.services.lookUp = { name throws(NameResolver.Failure) in
-            guard let records = services[name] else { throw NameResolver.Failure("lookup \(name): no such host") }
-            return records
-        }
         var node = NodeSettings(dataDirectory: "/data")
         node.name = member.name
         node.clusterToken = "tok"
         node.etcdVersion = member.etcdVersion
-        try bootstrap.prepare(&node)
-        return node
+        var bootstrap = Bootstrap(
+            source: member.source, isExisting: member.isExisting, peerURLs: try ServerURL.list(member.urls), node: node)
+        return try bootstrap.run { request in
+            switch request {
+            case .get(let url, let path, _): running.response(url, path)
+            case .addresses(let host, _) where host.hasPrefix("10."): .names([host])
+            case .addresses(let host, _):
+                addresses[host].map { .names([$0]) } ?? .failed("lookup \(host): no such host")
+            case .services(let name): services[name].map { .services($0) } ?? .failed("lookup \(name): no such host")
+            case .read, .write, .pause: .failed("there is no registry")
+            }
+        }
     }
 
     /// Returns the error of a bootstrap, or nil if it succeeds.
     private func failure(
-        _ member: Member, _ running: FakeCluster = FakeCluster(), registry: (any RegistryStore)? = nil,
+        _ member: Member, _ running: FakeCluster = FakeCluster(),
         services: [String: [ServiceRecord]] = [:], addresses: [String: String] = [:]
     ) -> String? {
         do {
-            _ = try prepared(member, running, registry: registry, services: services, addresses: addresses)
+            _ = try prepared(member, running, services: services, addresses: addresses)
             return nil
         } catch {
             return "\(error)"
@@ -78,8 +77,8 @@ import Testing
         _ cluster: String, name: String = "a", urls: String = "http://10.0.0.1:2380", isExisting: Bool = false
     ) -> Member {
         var member = Member(name: name, urls: urls)
-        member.bootstrap.source = .members(cluster)
-        member.bootstrap.isExisting = isExisting
+        member.source = .members(cluster)
+        member.isExisting = isExisting
         return member
     }
 
@@ -245,12 +244,12 @@ import Testing
 
     private func member(domain: String, suffix: String = "", urls: String = "http://10.0.0.1:2380") -> Member {
         var member = Member(name: "a", urls: urls)
-        member.bootstrap.source = .services(domain: domain, suffix: suffix)
+        member.source = .services(domain: domain, suffix: suffix)
         return member
     }
 
     private func records(_ hosts: [String], port: UInt16 = 2380) -> [ServiceRecord] {
-        hosts.map { ServiceRecord(priority: 1, weight: 1, port: port, target: $0) }
+        hosts.map { ($0, port) }
     }
 
     private static let addresses = ["a.test": "10.0.0.1", "b.test": "10.0.0.2", "10.0.0.1": "10.0.0.1"]
@@ -271,6 +270,24 @@ import Testing
         #expect(named.clusterStart == .newCluster([InitialMember(name: "a", peerURLs: ["http://a.test:2380"])]))
     }
 
+    @Test func eachRequestIsSentAndEachLineIsLoggedOnce() throws {
+        var node = NodeSettings(dataDirectory: "/data")
+        node.name = "a"
+        var bootstrap = Bootstrap(
+            source: .members(Self.three), isExisting: true, peerURLs: [try ServerURL("http://10.0.0.1:2380")],
+            node: node)
+        var requests: [BootstrapRequest] = []
+        #expect(throws: BootstrapError.self) {
+            try bootstrap.run { request in
+                requests.append(request)
+                return .failed("connection refused")
+            }
+        }
+        #expect(requests.count == 2)
+        #expect(
+            bootstrap.takeLogLines().map { $0.fields["address"] } == ["10.0.0.2:2380/members", "10.0.0.3:2380/members"])
+    }
+
     @Test func invalidDNSRecords() {
         let member = member(domain: "x.test")
         #expect(
@@ -287,5 +304,18 @@ import Testing
             failure(
                 member, services: ["_etcd-server-ssl._tcp.x.test": records(["a.test"])], addresses: Self.addresses)?
                 .contains("has scheme mismatch with expected peer http://10.0.0.1:2380") == true)
+    }
+}
+
+extension Bootstrap {
+    /// Executes all steps, with responses from a function.
+    mutating func run(_ respond: (BootstrapRequest) -> BootstrapResponse) throws(BootstrapError) -> NodeSettings {
+        var response: BootstrapResponse?
+        while true {
+            switch advance(response) {
+            case .request(let request): response = respond(request)
+            case .finished(let result): return try result.get()
+            }
+        }
     }
 }

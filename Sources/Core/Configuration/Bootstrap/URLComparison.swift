@@ -1,32 +1,15 @@
-package import Platform
-
 /// Comparison of lists of URLs, by text or by resolved addresses (etcd v3.6 `pkg/netutil/netutil.go`,
 /// `URLStringsEqual`).
 package struct URLComparison {
-    package typealias Failure = NameResolver.Failure
+    private let resolve: (_ host: String) throws(BootstrapError) -> [String]
 
-    /// Returns the addresses of a host.
-    package var resolve: (_ host: String) throws(Failure) -> [String]
+    /// - Parameter resolve: Returns the addresses of a name or of a numeric host, in their usual spelling.
+    package init(resolve: @escaping (_ host: String) throws(BootstrapError) -> [String]) {
+        self.resolve = resolve
+    }
 
-    /// Creates a comparison that repeats failed lookups until 30 s after its first lookup. In Kubernetes, the name of a
-    /// new pod can appear after its start.
-    ///
-    /// - Parameter isCancelled: Returns true to end the wait.
-    package init(isCancelled: @escaping () -> Bool = { false }) {
-        let (clock, second): (RealClock, UInt64) = (RealClock(), 1_000_000_000)
-        var firstLookup: UInt64?
-        resolve = { (host) throws(Failure) in
-            let start = firstLookup ?? clock.monotonicNanoseconds()
-            firstLookup = start
-            while true {
-                do throws(Failure) {
-                    return try NameResolver.addresses(of: host, isCancelled: isCancelled)
-                } catch {
-                    guard clock.monotonicNanoseconds() - start < 30 * second, !isCancelled() else { throw error }
-                    Pause.sleep(nanoseconds: second)
-                }
-            }
-        }
+    init(_ evaluation: Evaluation) {
+        resolve = { (host) throws(BootstrapError) in try evaluation.addresses(of: host, waits: true) }
     }
 
     /// Returns the difference between two lists in etcd's words, or nil if they are equivalent.
@@ -34,7 +17,7 @@ package struct URLComparison {
         let (left, right) = (left.sorted { $0.text < $1.text }, right.sorted { $0.text < $1.text })
         guard left.count == right.count else { return "len(\(quoted(left))) != len(\(quoted(right)))" }
         if left.map(\.text) == right.map(\.text) { return nil }
-        do throws(Failure) {
+        do throws(BootstrapError) {
             let (resolvedLeft, resolvedRight) = (try resolved(left), try resolved(right))
             // etcd takes the first address, whose family depends on the routes of the machine.
             if resolvedLeft.ipv4 == resolvedRight.ipv4 || resolvedLeft.ipv6 == resolvedRight.ipv6 { return nil }
@@ -45,17 +28,10 @@ package struct URLComparison {
     }
 
     /// Returns the sorted URLs with numeric addresses in their usual spelling, once for each preferred family.
-    private func resolved(_ urls: [ServerURL]) throws(Failure) -> (ipv4: [String], ipv6: [String]) {
+    private func resolved(_ urls: [ServerURL]) throws(BootstrapError) -> (ipv4: [String], ipv6: [String]) {
         var (ipv4, ipv6): ([String], [String]) = ([], [])
         for url in urls {
-            var addresses: [String] = []
-            if !url.isSocketPath, url.host != "localhost" {
-                if let address = HostAddress.canonical(url.host) {
-                    addresses = [address]
-                } else {
-                    addresses = try resolve(url.host)
-                }
-            }
+            let addresses = url.isSocketPath || url.host == "localhost" ? [] : try resolve(url.host)
             func text(prefersIPv6: Bool) -> String {
                 guard let address = addresses.first(where: { $0.contains(":") == prefersIPv6 }) ?? addresses.first
                 else {

@@ -1,16 +1,8 @@
-internal import GRPCCore
-internal import Logging
-internal import Platform
-
 /// Discovery of a cluster's members by DNS SRV records (etcd v3.6 `client/pkg/srv/srv.go`, `server/embed/config.go`,
 /// `GetDNSClusterNames`): `_etcd-server-ssl._tcp.domain` for members with TLS, and `_etcd-server._tcp.domain` for
 /// members without TLS.
 struct ServiceDiscovery {
-    /// Returns the SRV records of a service.
-    var lookUp: (_ name: String) throws(NameResolver.Failure) -> [ServiceRecord] = NameResolver.services
-    /// Returns the first address of a host.
-    var resolve: (_ host: String) throws(NameResolver.Failure) -> String = NameResolver.address
-    var log = Logger(label: "martlet")
+    let evaluation: Evaluation
 
     /// Returns the members of a cluster. This member is recognized by the addresses of its peer URLs. The names of the
     /// others are numbers until they publish their real names.
@@ -21,25 +13,30 @@ struct ServiceDiscovery {
         var failures: [String] = []
         for (scheme, base) in [("https", "etcd-server-ssl"), ("http", "etcd-server")] {
             let service = base + (suffix.isEmpty ? "" : "-\(suffix)")
-            var fields: Logger.Metadata = [
-                "service-scheme": "\(scheme)", "service-name": "\(service)", "server-name": "\(name)",
-                "discovery-srv": "\(domain)", "advertise-peer-urls": .array(peerURLs.map { .string($0.text) }),
-            ]
-            do throws(NameResolver.Failure) {
+            var line = BootstrapLogLine(
+                level: .info, message: "get cluster for \(base) SRV",
+                fields: [
+                    "service-scheme": scheme, "service-name": service, "server-name": name, "discovery-srv": domain,
+                ],
+                lists: ["advertise-peer-urls": peerURLs.map(\.text)])
+            do throws(BootstrapError) {
                 let found = try self.members(scheme, service, domain, name, peerURLs)
-                fields["found-cluster"] = .array(found.map { .string($0) })
+                line.lists["found-cluster"] = found
                 members += found
             } catch {
                 let text = "error querying DNS SRV records for _\(service) \(error)"
                 failures.append(text)
-                fields["error"] = .string(text)
+                line.fields["error"] = text
             }
-            log.info("get cluster for \(base) SRV", metadata: fields)
+            evaluation.log(line)
         }
         guard !members.isEmpty else {
             throw BootstrapError("error setting up initial cluster: \(failures.joined(separator: "; "))")
         }
-        for member in members { log.info("got bootstrap from DNS for etcd-server", metadata: ["node": "\(member)"]) }
+        for member in members {
+            evaluation.log(
+                .init(level: .info, message: "got bootstrap from DNS for etcd-server", fields: ["node": member]))
+        }
         let cluster = try InitialCluster(parsing: members.joined(separator: ","))
         guard cluster.urls(of: name) != nil else {
             throw BootstrapError(
@@ -51,23 +48,23 @@ struct ServiceDiscovery {
     /// Returns the members in the SRV records of a service, in the format of `--initial-cluster`.
     private func members(
         _ scheme: String, _ service: String, _ domain: String, _ name: String, _ peerURLs: [ServerURL]
-    ) throws(NameResolver.Failure) -> [String] {
+    ) throws(BootstrapError) -> [String] {
         var own: [String: ServerURL] = [:]
         for url in peerURLs where !url.isSocketPath { own[try address(url.host, url.port)] = url }
         var members: [String] = []
-        var failure: NameResolver.Failure?
+        var failure: BootstrapError?
         var count = 0
-        for record in try lookUp("_\(service)._tcp.\(domain)") {
-            let url = "\(scheme)://\(joined(record.target, "\(record.port)"))"
-            do throws(NameResolver.Failure) {
-                let ownURL = own[try address(record.target, "\(record.port)")]
+        for record in try records("_\(service)._tcp.\(domain)") {
+            let url = "\(scheme)://\(joined(record.host, "\(record.port)"))"
+            do throws(BootstrapError) {
+                let ownURL = own[try address(record.host, "\(record.port)")]
                 var memberName = ownURL == nil ? "" : name
                 if memberName.isEmpty {
                     memberName = "\(count)"
                     count += 1
                 }
                 if let ownURL, ownURL.scheme.rawValue != scheme {
-                    throw NameResolver.Failure(
+                    throw BootstrapError(
                         "bootstrap at \(url) from DNS for \(service) has scheme mismatch with expected peer "
                             + ownURL.text)
                 }
@@ -80,8 +77,18 @@ struct ServiceDiscovery {
         return members
     }
 
-    private func address(_ host: String, _ port: String) throws(NameResolver.Failure) -> String {
-        joined(try resolve(host), port)
+    private func records(_ name: String) throws(BootstrapError) -> [(host: String, port: UInt16)] {
+        switch evaluation.response(to: .services(name: name)) {
+        case .services(let records): return records
+        case .failed(let reason): throw BootstrapError(reason)
+        default: return []
+        }
+    }
+
+    /// Returns the first address of a host with a port. Like Go, it prefers IPv4.
+    private func address(_ host: String, _ port: String) throws(BootstrapError) -> String {
+        let addresses = try evaluation.addresses(of: host, waits: false)
+        return joined(addresses.first { !$0.contains(":") } ?? addresses[0], port)
     }
 
     private func joined(_ host: String, _ port: String) -> String {

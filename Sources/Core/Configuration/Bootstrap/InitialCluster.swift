@@ -74,7 +74,7 @@ extension InitialCluster {
 
     /// Checks that the cluster lists a member with the peer URLs that it advertises.
     package func checkAdvertised(
-        _ peerURLs: [ServerURL], by name: String, _ comparison: URLComparison = URLComparison()
+        _ peerURLs: [ServerURL], by name: String, _ comparison: URLComparison
     ) throws(BootstrapError) {
         let own = urls(of: name) ?? []
         guard let difference = comparison.difference(peerURLs, own) else { return }

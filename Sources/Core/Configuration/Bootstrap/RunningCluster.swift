@@ -1,98 +1,71 @@
 internal import Apply
-internal import Logging
+internal import HTTPMessages
 internal import Node
+internal import PeerProtocol
 internal import Primitives
 
-/// Bootstrap of a member without data: determines the initial members, contacts them, and rejects invalid
-/// configurations, in etcd's order (etcd v3.6 `server/embed/config.go`, `PeerURLsMapAndToken`;
-/// `server/config/config.go`; `server/etcdserver/bootstrap.go`).
-struct Bootstrap {
-    var settings: BootstrapSettings
-    /// The peer URLs that this member advertises.
-    var peerURLs: [ServerURL]
-    var running: any RunningCluster
-    /// Opens the store in which members register.
-    var openRegistry: (RegistrySettings) throws -> any RegistryStore
-    var services = ServiceDiscovery()
-    var urls = URLComparison()
-    var log = Logger(label: "martlet")
+/// The checks of a server that is not a member yet against the members of a running cluster (etcd v3.6
+/// `server/etcdserver/cluster_util.go`).
+struct RunningCluster {
+    let evaluation: Evaluation
 
     /// Timeout in nanoseconds of requests that check whether this member is already part of the cluster.
     private static let probeTimeout: UInt64 = 1_000_000_000
     /// Timeout in nanoseconds of requests to the members of a cluster to join.
     private static let joinTimeout: UInt64 = 10_000_000_000
 
-    /// Determines how the member starts, and stores the result in its settings.
-    func prepare(_ node: inout NodeSettings) throws {
-        var cluster = try initialCluster(node)
-        try cluster.checkContains(node.name)
-        if case .registry(let registry) = settings.source { node.clusterToken = registry.token }
-        if settings.isExisting {
-            try cluster.checkDuplicates()
-            try join(cluster, &node)
-            return
+    // MARK: Requests
+
+    /// Returns the value in the first valid response of these URLs; nil if there is none.
+    ///
+    /// - Parameter isExpected: True if a member should respond, so that failures are logged.
+    private func first<Value>(
+        _ urls: [String], _ path: String, isExpected: Bool = true, _ parse: (HTTPResponse) -> Value?
+    ) -> Value? {
+        let timeout = isExpected ? Self.joinTimeout : Self.probeTimeout
+        for url in urls {
+            guard let endpoint = HTTPEndpoint(Bytes(text: url)) else { continue }
+            var reason = "no response"
+            switch evaluation.response(to: .get(url: url, path: path, timeoutNanoseconds: timeout)) {
+            case .http(let response):
+                if response.status == 200, let value = parse(response) { return value }
+                reason = "status \(response.status)"
+            case .failed(let text): reason = text
+            default: break
+            }
+            let fields = ["address": endpoint.authority + path, "error": reason]
+            if isExpected {
+                evaluation.log(.init(level: .warning, message: "failed to get cluster response", fields: fields))
+            }
         }
-        try cluster.checkAdvertised(peerURLs, by: node.name, urls)
-        try cluster.checkDuplicates()
-        try checkIsNew(cluster, node)
-        if case .registry(let registry) = settings.source { cluster = try discover(cluster, registry, node) }
-        node.clusterStart = .newCluster(cluster.initialMembers)
+        return nil
     }
 
-    private func initialCluster(_ node: NodeSettings) throws(BootstrapError) -> InitialCluster {
-        switch settings.source {
-        case .onlyThisMember: try InitialCluster(parsing: "\(InitialCluster(name: node.name, urls: peerURLs))")
-        case .members(let text): try InitialCluster(parsing: text)
-        // The registry provides the other members later.
-        case .registry: InitialCluster(name: node.name, urls: peerURLs)
-        case .services(let domain, let suffix):
-            try services.members(domain: domain, suffix: suffix, name: node.name, peerURLs: peerURLs)
-        case .v2Discovery:
-            throw BootstrapError("--discovery is not supported for a member without data: use --discovery-endpoints")
+    private func members(at urls: [String], isExpected: Bool) -> (id: ClusterID, members: [ClusterMember])? {
+        first(urls, "/members", isExpected: isExpected) { response in
+            guard let text = response.fields.value(of: PeerHeader.clusterID), let id = UInt64(text, radix: 16),
+                let members = PeerReports.readMembers(response.body)
+            else { return nil }
+            return (ClusterID(id), members)
         }
     }
 
-    // MARK: New cluster
+    // MARK: Checks
 
     /// Rejects a new cluster if this member has already served in it: its data must have been lost.
-    private func checkIsNew(_ cluster: InitialCluster, _ node: NodeSettings) throws(BootstrapError) {
-        let others = cluster.urls(except: node.name)
-        guard !others.isEmpty, let own = cluster.initialMembers.first(where: { $0.name == node.name }),
-            let found = running.members(at: others, timeoutNanoseconds: Self.probeTimeout, isExpected: false)
+    func checkIsNew(_ id: MemberID, at urls: [String]) throws(BootstrapError) {
+        guard let found = members(at: urls, isExpected: false),
+            found.members.contains(where: { $0.id == id && !$0.clientURLs.isEmpty }),
+            !Canary.lostMembersFoundAgain.isChosen
         else { return }
-        let id = memberID(own, node)
-        if found.members.contains(where: { $0.id == id && !$0.clientURLs.isEmpty }) {
-            throw BootstrapError("member \(id) has already been bootstrapped")
-        }
+        reached(.bootstrapRejectedLostMember)
+        throw BootstrapError("member \(id) has already been bootstrapped")
     }
-
-    private func memberID(_ member: InitialMember, _ node: NodeSettings) -> MemberID {
-        MemberID(
-            peerURLs: member.peerURLs.map { Bytes(text: $0) }, clusterToken: Bytes(text: node.clusterToken),
-            unixSeconds: nil)
-    }
-
-    private func discover(
-        _ alone: InitialCluster, _ registry: RegistrySettings, _ node: NodeSettings
-    ) throws -> InitialCluster {
-        guard let own = alone.initialMembers.first else { unreachable("a cluster without its only member") }
-        let store = try openRegistry(registry)
-        defer { store.close() }
-        let cluster = try ClusterRegistry(store: store, token: registry.token, log: log)
-            .join(memberID(own, node), alone.description)
-        if cluster.hasDuplicateURL { throw BootstrapError("discovery cluster \(cluster) has duplicate url") }
-        guard cluster.urls(of: node.name) != nil else {
-            throw BootstrapError("discovery cluster \(cluster) has no member \(GoText.quoted(node.name))")
-        }
-        return cluster
-    }
-
-    // MARK: Running cluster
 
     /// Gets the cluster ID and the member IDs from the running cluster, to which this member must have been added.
-    private func join(_ cluster: InitialCluster, _ node: inout NodeSettings) throws(BootstrapError) {
+    func join(_ cluster: InitialCluster, _ node: inout NodeSettings) throws(BootstrapError) {
         let others = cluster.urls(except: node.name)
-        guard let found = running.members(at: others, timeoutNanoseconds: Self.joinTimeout, isExpected: true) else {
+        guard let found = members(at: others, isExpected: true) else {
             throw BootstrapError(
                 "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs")
         }
@@ -110,7 +83,8 @@ struct Bootstrap {
             unreachable("this member is not in the matched list")
         }
         // etcd would start, and later fail when the leader refers to log entries that this member has lost.
-        if found.members.contains(where: { $0.id == own.id && $0.isStarted }) {
+        if found.members.contains(where: { $0.id == own.id && $0.isStarted }), !Canary.lostMembersJoinAgain.isChosen {
+            reached(.bootstrapRejectedLostMember)
             throw BootstrapError(
                 "member \(own.id) has already been started in this cluster, and its data is not here; remove it from the "
                     + "cluster and add it anew")
@@ -135,7 +109,8 @@ struct Bootstrap {
                 ?? rest.firstIndex { entry in
                     let theirs = member.peerURLs.compactMap { try? ServerURL($0.text) }
                     last =
-                        theirs.count == member.peerURLs.count ? urls.difference(theirs, entry.urls) : "a malformed URL"
+                        theirs.count == member.peerURLs.count
+                        ? URLComparison(evaluation).difference(theirs, entry.urls) : "a malformed URL"
                     return last == nil
                 }
             guard let index else {
@@ -159,8 +134,10 @@ struct Bootstrap {
         _ others: [ClusterMember], _ own: EtcdVersion?
     ) throws(BootstrapError) -> EtcdVersion {
         let addresses = others.map { $0.peerURLs.map(\.text) }
-        let isDowngrade = addresses.lazy.compactMap { running.isDowngrading(at: $0) }.first ?? false
-        let newest = addresses.compactMap { running.clusterVersion(at: $0) }.max()
+        let isDowngrade =
+            first(addresses.flatMap(\.self), "/downgrade/enabled") { ["true": true, "false": false][$0.body.text] }
+            ?? false
+        let newest = addresses.compactMap { first($0, "/version") { VersionReport($0.body) }?.cluster }.max()
         guard let newest else { throw BootstrapError("incompatible with current running cluster") }
         // During a downgrade, only members of the target version can join.
         let isFit =

@@ -1,4 +1,4 @@
-internal import Glibc
+internal import HTTPMessages
 
 /// Parsers and formatters that are compatible with Go's standard library.
 package enum GoText {
@@ -116,16 +116,8 @@ package enum GoText {
     /// - Parameter unixNanoseconds: Nanoseconds since 1970.
     package static func timestamp(_ unixNanoseconds: Int64) -> String {
         let microseconds = unixNanoseconds / 1000
-        var seconds = time_t(microseconds / 1_000_000)
-        var parts = unsafe tm()
-        unsafe gmtime_r(&seconds, &parts)
-        func padded(_ number: some BinaryInteger, _ width: Int) -> String {
-            let text = String(number)
-            return String(repeating: "0", count: max(0, width - text.count)) + text
-        }
-        let date = unsafe [parts.tm_mon + 1, parts.tm_mday].map { "-" + padded($0, 2) }.joined()
-        let time = unsafe [parts.tm_hour, parts.tm_min, parts.tm_sec].map { padded($0, 2) }.joined(separator: ":")
-        return unsafe padded(parts.tm_year + 1900, 4) + date + "T" + time + "." + padded(microseconds % 1_000_000, 6)
-            + "Z"
+        let date = CivilDate(unixSeconds: microseconds / 1_000_000)
+        let day = [CivilDate.padded(date.year, 4), CivilDate.padded(date.month, 2), CivilDate.padded(date.day, 2)]
+        return "\(day.joined(separator: "-"))T\(date.clock).\(CivilDate.padded(microseconds % 1_000_000, 6))Z"
     }
 }

@@ -1,0 +1,142 @@
+internal import EtcdMessages
+internal import Primitives
+
+/// Discovery of the members of a new cluster by keys in another etcd (etcd v3.6
+/// `server/etcdserver/api/v3discovery/discovery.go`):
+///
+/// ```
+/// /_etcd/registry/TOKEN/_config/size     number of members, written by the operator
+/// /_etcd/registry/TOKEN/members/ID       name=URL,name=URL of a member
+/// ```
+///
+/// If more members register, the cluster consists of those that registered first.
+///
+/// ```
+///  reading the size ──> reading the members ──> complete
+///     ^  ^  ^             │            └──> pausing ──┐   A failed request leads to a growing pause.
+///     │  │  └─ writing <──┘ once                      │
+///     └──┴────────────────────────────────────────────┘
+/// ```
+struct ClusterRegistry {
+    enum Step {
+        case request(BootstrapRequest)
+        /// All members, as `--initial-cluster` would list them.
+        case complete(InitialCluster)
+    }
+
+    /// The request in progress.
+    private enum Phase {
+        case readingSize
+        case readingMembers(size: Int)
+        case writing
+        case pausing(beforeWriting: Bool)
+    }
+
+    /// Time between two checks for new registrations, in nanoseconds.
+    private static let interval: UInt64 = 500_000_000
+    /// Maximum number of times that the retry delay doubles: it grows from 2 s to 256 s.
+    private static let greatestDoublingCount = 8
+
+    private let token: String
+    private let id: MemberID
+    private let description: String
+    private var phase = Phase.pausing(beforeWriting: false)
+    private var isRegistered = false
+    /// Number of consecutive failures.
+    private var failureCount = 0
+
+    /// - Parameter description: The member, as `name=URL,name=URL`.
+    init(token: String, id: MemberID, description: String) {
+        self.token = token
+        self.id = id
+        self.description = description
+    }
+
+    /// Returns the next step.
+    ///
+    /// - Parameter response: The response to the request of the previous step; nil for the first step.
+    mutating func advance(_ response: BootstrapResponse?, log: inout [BootstrapLogLine]) throws(BootstrapError) -> Step
+    {
+        switch (phase, response) {
+        case (.pausing(let beforeWriting), _): return beforeWriting ? write() : readSize()
+        case (_, .failed(let reason)): return retry(reason, &log)
+        case (.readingSize, .records(let records)):
+            guard let record = records.first else { throw failure("size key not found") }
+            guard let size = Int(record.value.text), size > 0 else { throw failure("size key is bad") }
+            phase = .readingMembers(size: size)
+            return .request(.read(key: key("members"), isPrefix: true))
+        case (.readingMembers(let size), .records(let records)):
+            failureCount = 0
+            return try decide(records, size: size, &log)
+        case (.writing, _):
+            isRegistered = true
+            failureCount = 0
+            log.append(line(.info, "register member itself successfully", ["memberInfo": description]))
+            return readSize()
+        case (.readingSize, _), (.readingMembers, _): unreachable("the response to a read has records")
+        }
+    }
+
+    private mutating func readSize() -> Step {
+        phase = .readingSize
+        return .request(.read(key: key("_config/size"), isPrefix: false))
+    }
+
+    private mutating func write() -> Step {
+        phase = .writing
+        return .request(.write(key: key("members/\(id)"), value: Bytes(text: description)))
+    }
+
+    /// Registers this member, waits for others, or completes the discovery.
+    private mutating func decide(_ records: [KeyValue], size: Int, _ log: inout [BootstrapLogLine])
+        throws(BootstrapError) -> Step
+    {
+        var members = records.filter { $0.value.contains(UInt8(ascii: "=")) }
+        if !Canary.registrationOrderIgnored.isChosen { members.sort { $0.createRevision < $1.createRevision } }
+        let position = members.firstIndex { $0.key == key("members/\(id)") } ?? members.count
+        guard position < size else { throw failure("cluster is full") }
+        guard isRegistered else { return write() }
+        guard members.count >= size else {
+            log.append(
+                line(
+                    .debug, "waiting for peers from discovery service",
+                    ["clusterSize": "\(size)", "found-peers": "\(members.count)"]))
+            phase = .pausing(beforeWriting: false)
+            return .request(.pause(nanoseconds: Self.interval))
+        }
+        let list = members.prefix(size).map { $0.value.text.trimmingSpaces() }.joined(separator: ",")
+        log.append(line(.info, "found all needed peers from discovery service", ["cluster": list]))
+        guard let cluster = try? InitialCluster(parsing: list) else { throw failure("invalid peer URL") }
+        return .complete(cluster)
+    }
+
+    private mutating func retry(_ reason: String, _ log: inout [BootstrapLogLine]) -> Step {
+        reached(.bootstrapRegistryRetried)
+        let isWriting = if case .writing = phase { true } else { false }
+        failureCount = min(failureCount + 1, Self.greatestDoublingCount)
+        let seconds = UInt64(1) << UInt64(failureCount)
+        let step = isWriting ? "register member itself" : "cluster status check"
+        log.append(
+            line(
+                .warning, "retry connecting to discovery service",
+                ["reason": step, "backoff": "\(seconds)s", "error": reason]))
+        phase = .pausing(beforeWriting: isWriting)
+        return .request(.pause(nanoseconds: seconds * 1_000_000_000))
+    }
+
+    private func key(_ rest: String) -> Bytes {
+        let parts = ["_etcd", "registry"] + token.split(separator: "/").map(String.init) + [rest]
+        return Bytes(text: "/" + parts.joined(separator: "/"))
+    }
+
+    private func failure(_ reason: String) -> BootstrapError {
+        BootstrapError("failed to join discovery cluster (discovery: \(reason))")
+    }
+
+    private func line(_ level: BootstrapLogLine.Level, _ message: String, _ fields: [String: String])
+        -> BootstrapLogLine
+    {
+        BootstrapLogLine(
+            level: level, message: message, fields: fields.merging(["discovery-token": token]) { own, _ in own })
+    }
+}
