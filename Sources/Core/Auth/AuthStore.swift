@@ -146,3 +146,114 @@ package final class AuthStore {
         return found
     }
 }
+
+/// The lease information that permission checks need.
+package protocol LeaseKeys: AnyObject {
+    /// Returns the keys attached to a lease in constant time; empty if there is no such lease. Any order is permitted,
+    /// because all denied keys have the same error.
+    func keys(attachedTo lease: LeaseID) -> AnySequence<Bytes>
+}
+
+/// Permission checks.
+extension AuthStore {
+    /// Checks that the sender of a request has all required permissions. Always succeeds while authentication is
+    /// disabled.
+    ///
+    /// - Throws: `UserEmpty`, `UserNotFound`, `AuthOldRevision` or `PermissionDenied`.
+    package func check(
+        _ request: AuthorizedRequest, at checkpoint: AuthCheckpoint, _ credentials: Credentials,
+        leases: some LeaseKeys
+    ) throws(EtcdError) {
+        guard isEnabled else { return }
+        let senders = request.permittedSenders(at: checkpoint)
+        if case .users = senders, credentials == .none { throw .userEmpty }
+        for requirement in senders.requirements {
+            try check(requirement, credentials, leases: leases)
+        }
+    }
+
+    private func check(
+        _ requirement: AuthRequirement, _ credentials: Credentials, leases: some LeaseKeys
+    ) throws(EtcdError) {
+        switch requirement {
+        case .access(let key, let rangeEnd, let right):
+            try checkAccess(credentials, right, key: key, rangeEnd: rangeEnd)
+        case .leaseKeys(let id, let right):
+            if isAdministrator(credentials) { return }
+            for key in leases.keys(attachedTo: id) { try checkAccess(credentials, right, key: key, rangeEnd: []) }
+        case .administrator:
+            try checkAdministrator(credentials)
+        case .administratorOrUser(let name):
+            if name != credentials.username { try checkAdministrator(credentials) }
+        case .administratorOrRole(let name):
+            if user(credentials.username)?.roles.contains(name) != true { try checkAdministrator(credentials) }
+        }
+    }
+
+    private func checkAccess(
+        _ credentials: Credentials, _ right: AccessRight, key: Bytes, rangeEnd: Bytes
+    ) throws(EtcdError) {
+        guard credentials.authRevision != 0 else { throw .userEmpty }
+        guard credentials.authRevision >= revision || Canary.authRevisionIgnored.isChosen else {
+            throw .authOldRevision
+        }
+        guard let user = user(credentials.username) else { throw .permissionDenied }
+        if user.roles.contains(Self.root) { return }
+        guard permissions(of: user).allows(right, key: key, rangeEnd: rangeEnd, order: intervalOrder) else {
+            throw .permissionDenied
+        }
+    }
+
+    /// Returns whether the user has the role `root`. Unlike key permissions, this does not depend on the auth revision
+    /// of the credentials.
+    private func isAdministrator(_ credentials: Credentials) -> Bool {
+        user(credentials.username)?.roles.contains(Self.root) == true
+    }
+
+    private func checkAdministrator(_ credentials: Credentials) throws(EtcdError) {
+        guard !credentials.username.isEmpty else { throw .userEmpty }
+        // A signed token or a certificate can name a user that does not exist.
+        guard user(credentials.username) != nil else { throw .userNotFound }
+        guard isAdministrator(credentials) else { throw .permissionDenied }
+    }
+}
+
+/// The sender of a client's request, as identified by the token in its metadata.
+package enum Sender: Equatable, Sendable {
+    /// The request has no token, or authentication is disabled.
+    case anonymous
+    /// A user. The auth revision is that of a signed token, or nil for the current one. A client with a verified
+    /// certificate but without a name is the user with the empty name, who cannot have roles.
+    case user(Bytes, authRevision: UInt64? = nil)
+    /// The request has an unknown or expired token.
+    case invalidToken
+}
+
+extension AuthStore {
+    /// Identifies the sender of a request by its token, and extends the lifetime of a simple token. Tokens are ignored
+    /// while authentication is disabled.
+    ///
+    /// - Parameter unixSeconds: The current time in seconds since 1970.
+    package func sender(token: Bytes?, unixSeconds: Int64) -> Sender {
+        guard isEnabled, let token else { return .anonymous }
+        if signedTokens != nil {
+            return signedTokens?.use(token, unixSeconds: unixSeconds).map { .user($0.user, authRevision: $0.revision) }
+                ?? .invalidToken
+        }
+        return tokens.use(token).map { .user($0) } ?? .invalidToken
+    }
+
+    /// Returns the credentials of a sender for a request that is proposed or executed now.
+    ///
+    /// A simple token always has the current auth revision, so only changes between proposal and execution are
+    /// detected (etcd v3.6 `server/auth/simple_token.go`, `info`).
+    package func credentials(of sender: Sender) throws(EtcdError) -> Credentials {
+        guard isEnabled else { return .none }
+        switch sender {
+        case .anonymous: return .none
+        case .user(let name, let tokenRevision):
+            return Credentials(username: name, authRevision: tokenRevision ?? revision)
+        case .invalidToken: throw .invalidAuthToken
+        }
+    }
+}

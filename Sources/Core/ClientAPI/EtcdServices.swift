@@ -289,8 +289,8 @@ package final class EtcdServices: CallHandler {
             earlyMessages.nextDeadline(appliedIndex: node.appliedIndex))
     }
 
-    /// Ends the endless streams and the pending lock requests, because the member is shutting down. Their clients reconnect to
-    /// other members.
+    /// Ends the endless streams and the pending lock requests, because the member is shutting down. Their clients
+    /// reconnect to other members.
     package func endStreams() {
         for call in transports.openCalls where method(of: call)?.isEndless == true { fail(call, .stopped) }
         locks.endAll(.stopped)

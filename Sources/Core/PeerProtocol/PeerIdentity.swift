@@ -1,3 +1,4 @@
+package import EtcdMessages
 package import HTTPMessages
 package import Primitives
 
@@ -86,5 +87,53 @@ package enum PeerCompatibility {
     /// Parses a version. A missing header field means a version from before the field existed.
     private static func version(_ text: String) -> EtcdVersion? {
         text.isEmpty ? EtcdVersion(major: 2, minor: 0) : EtcdVersion(text)
+    }
+}
+
+/// The URLs of a peer. The same URL is used until it fails (etcd v3.6 `server/etcdserver/api/rafthttp/urlpick.go`).
+package struct PeerEndpoints: Equatable, Sendable {
+    private let endpoints: [HTTPEndpoint]
+    private var index = 0
+
+    /// - Parameter urls: The peer's URLs. Invalid ones are ignored.
+    package init(_ urls: [Bytes]) {
+        endpoints = urls.compactMap { HTTPEndpoint($0) }
+    }
+
+    /// The endpoint to dial next; nil if the peer has no valid URL.
+    package var current: HTTPEndpoint? { endpoints.isEmpty ? nil : endpoints[index] }
+
+    /// All endpoints, beginning with `current`.
+    package var all: [HTTPEndpoint] { Array(endpoints[index...] + endpoints[..<index]) }
+
+    /// Selects the next endpoint after a failure, unless another one was selected meanwhile.
+    package mutating func failed(_ endpoint: HTTPEndpoint) {
+        if !endpoints.isEmpty, endpoints[index] == endpoint { index = (index + 1) % endpoints.count }
+    }
+}
+
+/// Error in data from a peer. Texts that etcd sends to other members are the same as in Go.
+package enum PeerProtocolError: Error, Equatable, Sendable, CustomStringConvertible {
+    /// A length exceeds the limit.
+    case limitExceeded(byteCount: UInt64)
+    /// A message has more entries than any leader sends.
+    case tooManyEntries(UInt64)
+    /// The frame type is unknown.
+    case unknownFrame(UInt8)
+    case message(MessageError)
+    /// A body ended before it was complete. `isEmpty` is true if it ended between two items, as in Go's `io.EOF`.
+    case endOfBody(isEmpty: Bool)
+    /// The message of a snapshot has a different type or contains no snapshot.
+    case notASnapshot
+
+    package var description: String {
+        switch self {
+        case .limitExceeded: "rafthttp: error limit exceeded"
+        case .tooManyEntries(let count): "rafthttp: \(count) entries in one message"
+        case .unknownFrame(let type): "failed to parse type \(type) in msgappv2 stream"
+        case .message(let error): "\(error)"
+        case .endOfBody(let isEmpty): isEmpty ? "EOF" : "unexpected EOF"
+        case .notASnapshot: "wrong raft message type"
+        }
     }
 }

@@ -110,3 +110,135 @@ enum NameSyntax {
         }
     }
 }
+
+/// The subject's alternative names (RFC 5280, 4.2.1.6). Go ignores the other types of names.
+struct AlternativeNames {
+    /// The value of the extension; empty if the certificate has no such extension.
+    private(set) var encoding: ByteSlice = []
+    private(set) var hosts: [ByteSlice] = []
+    /// IP addresses of 4 or 16 bytes.
+    private(set) var addresses: [ByteSlice] = []
+    private(set) var emails: [ByteSlice] = []
+    /// The host and port of each URI; empty for a URI without a host.
+    private(set) var uriHosts: [ByteSlice] = []
+
+    init() {}
+
+    init?(_ reader: inout DERReader) {
+        encoding = reader.rest
+        guard let names = reader.list(.sequence, { $0.any() }) else { return nil }
+        for (tag, name, _) in names {
+            switch tag {
+            case .hostName where name.isASCII: hosts.append(name)
+            case .emailName where name.isASCII: emails.append(name)
+            case .addressName where name.count == 4 || name.count == 16: addresses.append(name)
+            case .uriName where name.isASCII:
+                guard let host = NameSyntax.hostAndPort(ofURI: name) else { return nil }
+                uriHosts.append(host)
+            case .hostName, .emailName, .addressName, .uriName: return nil
+            default: break
+            }
+        }
+    }
+
+    var count: Int { hosts.count + addresses.count + emails.count + uriHosts.count }
+
+    /// Returns true if the names include a host name or an IP address, which can have brackets (Go 1.26
+    /// `crypto/x509/verify.go`, `VerifyHostname`). The common name never counts.
+    func includes(_ host: String) -> Bool {
+        if let address = Self.address(host) { return addresses.contains { IPAddress(bytes: $0) == address } }
+        let name = ByteSlice(host.utf8).lowercased
+        if name.isEmpty || name == [.dot] { return false }
+        // A final dot and wildcards are recognized only in well-formed names.
+        let relative = name.last == .dot ? name.dropLast() : name
+        var patterns = [name]
+        if NameSyntax.isHost(relative) {
+            patterns.append(relative)
+            if let dot = relative.firstIndex(of: .dot) { patterns.append([.asterisk] + relative[dot...]) }
+        }
+        return hosts.contains { patterns.contains($0.lowercased) }
+    }
+
+    /// Returns the rejection of a host that the names do not include.
+    func mismatch(_ host: String) -> CertificateRejection {
+        guard let address = Self.address(host) else { return .wrongHost(host, valid: hosts.map(\.printable)) }
+        return .wrongAddress("\(address)", valid: addresses.compactMap { IPAddress(bytes: $0)?.description })
+    }
+
+    private static func address(_ host: String) -> IPAddress? {
+        let text = ByteSlice(host.utf8)
+        let hasBrackets = text.first == UInt8(ascii: "[") && text.last == UInt8(ascii: "]")
+        return IPAddress(text: hasBrackets ? text.dropFirst().dropLast() : text)
+    }
+}
+
+/// An IPv4 or IPv6 address. As in Go, an IPv4-mapped address equals its IPv4 address.
+package struct IPAddress: Hashable, Sendable, CustomStringConvertible {
+    private static let mappedPrefix = Bytes(repeating: 0, count: 10) + [0xFF, 0xFF]
+
+    /// 4 or 16 bytes.
+    let bytes: ByteSlice
+
+    init?(bytes: ByteSlice) {
+        guard bytes.count == 4 || bytes.count == 16 else { return nil }
+        self.bytes = bytes.starts(with: Self.mappedPrefix) ? bytes.suffix(4) : bytes
+    }
+
+    /// Parses an address without brackets and zone, like Go's `net.ParseIP`.
+    package init?(_ text: String) {
+        self.init(text: ByteSlice(text.utf8))
+    }
+
+    init?(text: ByteSlice) {
+        guard let bytes = text.contains(.colon) ? Self.version6(text) : Self.version4(text) else { return nil }
+        self.init(bytes: bytes[...])
+    }
+
+    /// The canonical text (RFC 5952).
+    package var description: String {
+        if bytes.count == 4 { return bytes.map { String($0) }.joined(separator: ".") }
+        let groups = stride(from: bytes.startIndex, to: bytes.endIndex, by: 2).map {
+            String(UInt16(bytes[$0]) << 8 | UInt16(bytes[$0 + 1]), radix: 16)
+        }
+        var zeros = groups[..<0]
+        for start in groups.indices {
+            let run = groups[start...].prefix { $0 == "0" }
+            if run.count > zeros.count { zeros = run }
+        }
+        guard zeros.count > 1 else { return groups.joined(separator: ":") }
+        return groups[..<zeros.startIndex].joined(separator: ":") + "::"
+            + groups[zeros.endIndex...].joined(separator: ":")
+    }
+
+    private static func version4(_ text: ByteSlice) -> Bytes? {
+        let fields = text.split(separator: .dot, omittingEmptySubsequences: false)
+        // Other parsers regard a leading zero as the prefix of an octal number.
+        let bytes = fields.filter { $0.allSatisfy(\.isDigit) && ($0.count == 1 || $0.first != UInt8(ascii: "0")) }
+            .compactMap { UInt8(String(decoding: $0, as: UTF8.self)) }
+        return fields.count == 4 && bytes.count == 4 ? bytes : nil
+    }
+
+    private static func version6(_ text: ByteSlice) -> Bytes? {
+        guard let gap = text.indices.dropLast().first(where: { text[$0] == .colon && text[$0 + 1] == .colon }) else {
+            return groups(text, isLast: true).flatMap { $0.count == 16 ? $0 : nil }
+        }
+        guard let head = groups(text[..<gap], isLast: false), let tail = groups(text[(gap + 2)...], isLast: true),
+            head.count + tail.count < 16
+        else { return nil }
+        return head + Bytes(repeating: 0, count: 16 - head.count - tail.count) + tail
+    }
+
+    /// Parses hexadecimal groups. The last group of an address can be an IPv4 address.
+    private static func groups(_ text: ByteSlice, isLast: Bool) -> Bytes? {
+        if text.isEmpty { return [] }
+        var bytes: Bytes = []
+        for group in text.split(separator: .colon, omittingEmptySubsequences: false) {
+            if isLast, group.endIndex == text.endIndex, let address = version4(group) { return bytes + address }
+            guard group.count <= 4, group.allSatisfy(\.isHexadecimalDigit),
+                let value = UInt16(String(decoding: group, as: UTF8.self), radix: 16)
+            else { return nil }
+            bytes += [UInt8(value >> 8), UInt8(value & 0xFF)]
+        }
+        return bytes
+    }
+}

@@ -1,4 +1,4 @@
-internal import Primitives
+package import Primitives
 
 /// A depth-first search for a valid path from a leaf to a trusted authority, with the rules of Go 1.26
 /// (`crypto/x509/verify.go`). The order of the presented certificates is irrelevant, and unused ones are ignored.
@@ -115,5 +115,73 @@ struct PathSearch {
                 try constraints.check(certificate.extensions.names)
             }
         }
+    }
+}
+
+/// Certificates without duplicates, indexed by their subjects.
+struct CertificatePool {
+    /// The certificates in their original order.
+    private(set) var certificates: [Certificate] = []
+    private var indexesBySubject: [ByteSlice: [Int]] = [:]
+    private var encodings: Set<Bytes> = []
+
+    init(_ list: some Sequence<Certificate>) {
+        for certificate in list where encodings.insert(certificate.encoding).inserted {
+            indexesBySubject[certificate.subject.encoding, default: []].append(certificates.count)
+            certificates.append(certificate)
+        }
+    }
+
+    func contains(_ certificate: Certificate) -> Bool {
+        indexesBySubject[certificate.subject.encoding] != nil && encodings.contains(certificate.encoding)
+    }
+
+    /// Returns the indexes of the certificates whose subject is the issuer of `child`. As in Go 1.26
+    /// (`crypto/x509/cert_pool.go`), key identifiers determine only the order: equal, missing on one side, different.
+    func possibleIssuers(of child: Certificate) -> [Int] {
+        let wanted = child.extensions.authorityKeyID
+        func rank(_ index: Int) -> Int {
+            let identifier = certificates[index].extensions.subjectKeyID
+            return identifier == wanted ? 0 : identifier.isEmpty || wanted.isEmpty ? 1 : 2
+        }
+        return (indexesBySubject[child.issuer.encoding] ?? []).sorted { (rank($0), $0) < (rank($1), $1) }
+    }
+}
+
+/// The certificates at which a path can end. Their keys are imported once, not for each connection.
+package struct TrustedAuthorities: Equatable, Sendable {
+    let pool: CertificatePool
+    /// The key of each certificate in `pool`; nil if it cannot verify signatures.
+    let keys: [ImportedKey?]
+    /// True for the authorities of the operating system. Their names are not sent to clients.
+    let areFromSystem: Bool
+
+    /// Parses a file of authorities. Every block must be a certificate, whatever its label (etcd v3.6
+    /// `client/pkg/tlsutil/tlsutil.go`, `NewCertPool`).
+    package init(file: Bytes) throws(MalformedCertificate) {
+        let certificates = try PEM.blocks(in: file).map { block throws(MalformedCertificate) in
+            try Certificate(der: block.contents)
+        }
+        self.init(certificates, areFromSystem: false)
+    }
+
+    /// Parses the files of the operating system. Unusable blocks are ignored (Go 1.26 `crypto/x509/cert_pool.go`,
+    /// `AppendCertsFromPEM`).
+    package init(systemFiles: [Bytes]) {
+        let blocks = systemFiles.flatMap(PEM.blocks).filter { $0.label == "CERTIFICATE" && !$0.hasHeaders }
+        self.init(blocks.compactMap { try? Certificate(der: $0.contents) }, areFromSystem: true)
+    }
+
+    private init(_ certificates: [Certificate], areFromSystem: Bool) {
+        pool = CertificatePool(certificates)
+        keys = pool.certificates.map { ImportedKey($0.publicKey) }
+        self.areFromSystem = areFromSystem
+    }
+
+    package var isEmpty: Bool { pool.certificates.isEmpty }
+
+    package static func == (left: TrustedAuthorities, right: TrustedAuthorities) -> Bool {
+        left.areFromSystem == right.areFromSystem
+            && left.pool.certificates.elementsEqual(right.pool.certificates) { $0.encoding == $1.encoding }
     }
 }

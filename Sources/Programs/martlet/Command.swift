@@ -111,8 +111,8 @@ enum Command {
         }
     }
 
-    /// Ends the process after ten seconds, if it still waits for a thread. A blocked disk, a stalled log or an expensive
-    /// job must not keep a stopped member alive. Every acknowledged write is in the WAL.
+    /// Ends the process after ten seconds, if it still waits for a thread. A blocked disk, a stalled log or an
+    /// expensive job must not keep a stopped member alive. Every acknowledged write is in the WAL.
     private static func limitExit(code: Int32, _ log: Logger) {
         startThread(name: "exit") {
             Pause.sleep(nanoseconds: 9_000_000_000)

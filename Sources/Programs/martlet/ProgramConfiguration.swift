@@ -1,3 +1,6 @@
+internal import Auth
+internal import ClientAPI
+internal import Environment
 internal import GRPCCore
 internal import Node
 internal import Platform
@@ -107,5 +110,104 @@ struct ProgramConfiguration {
             features.set(gate, flags.boolean(flag.name))
         }
         return features
+    }
+}
+
+/// The flags in `FlagTable.additions`.
+extension ProgramConfiguration {
+    mutating func readAdditions(_ flags: FlagSet) throws(ConfigurationError) {
+        func number(_ flag: String, max limit: Int = .max) throws(ConfigurationError) -> Int {
+            guard flags.unsigned(flag) <= limit else { throw ConfigurationError("--\(flag) must not exceed \(limit)") }
+            return Int(flags.unsigned(flag))
+        }
+        let frontEndCount = try number("grpc-front-ends", max: 64)
+        server.frontEndCount = max(1, frontEndCount)
+        let capacity = try number("overload-capacity-bytes")
+        server.services.capacityByteCount = capacity > 0 ? capacity : .max
+        server.prefixMetricsDepth = UInt32(try number("prefix-metrics-depth", max: 16))
+        server.node.space.countsUsedSpace = flags.boolean("quota-counts-used-space")
+        server.node.space.reservePercent = try number("quota-reserve-percent", max: 50)
+        server.node.space.retainedRevisionCount = Int64(try number("quota-compaction-retention"))
+        server.node.space.defragmentationPercent = try number("auto-defrag-free-percent", max: 99)
+        server.node.space.disarmsAlarm = flags.boolean("auto-disarm-nospace")
+        server.node.backups = try Self.backups(flags)
+    }
+
+    private static func backups(_ flags: FlagSet) throws(ConfigurationError) -> BackupSettings? {
+        func nanoseconds(_ flag: String, min limit: Int64) throws(ConfigurationError) -> Int64 {
+            guard flags.nanoseconds(flag) >= limit else {
+                throw ConfigurationError("--\(flag) must be at least \(GoText.duration(limit))")
+            }
+            return flags.nanoseconds(flag)
+        }
+        guard !flags.text("backup-dir").isEmpty else {
+            guard flags.text("backup-command").isEmpty else {
+                throw ConfigurationError("--backup-command requires --backup-dir")
+            }
+            return nil
+        }
+        let second: Int64 = 1_000_000_000
+        var settings = BackupSettings(directory: flags.text("backup-dir").absolutePath)
+        settings.command = flags.text("backup-command")
+        settings.intervalNanoseconds = UInt64(try nanoseconds("backup-interval", min: second / 10))
+        settings.snapshotIntervalSeconds = try nanoseconds("backup-snapshot-interval", min: second) / second
+        settings.retentionSeconds = try nanoseconds("backup-retention", min: second) / second
+        return settings
+    }
+}
+
+extension ProgramConfiguration {
+    /// Reads `--auth-token`: `simple`, or `jwt` with options and key files (etcd v3.6 `server/auth/store.go`,
+    /// `NewTokenProvider`, and `server/auth/options.go`). The errors are the most specific ones that etcd logs.
+    mutating func readTokens(_ flags: FlagSet) throws(ConfigurationError) {
+        let invalidOptions = ConfigurationError("auth: invalid auth options")
+        let parts = GoText.split(flags.text("auth-token"))
+        var options: [String: String] = [:]
+        for part in parts.dropFirst() {
+            let pair = part.split(separator: "=", omittingEmptySubsequences: false).map(String.init)
+            guard pair.count == 2, options.updateValue(pair[1], forKey: pair[0]) == nil else { throw invalidOptions }
+        }
+        switch parts[0] {
+        case "simple":
+            notes.append(Note("simple token is not cryptographically signed"))
+            return
+        case "": return
+        case "jwt": break
+        default: throw invalidOptions
+        }
+        let unknown = options.keys.filter { !["sign-method", "pub-key", "priv-key", "ttl"].contains($0) }.sorted()
+        if !unknown.isEmpty { notes.append(Note("unknown JWT options", ["keys": unknown.joined(separator: ",")])) }
+
+        var lifetime: Int64 = 300_000_000_000
+        if let text = options["ttl"], !text.isEmpty {
+            guard let time = GoText.nanoseconds(text) else {
+                throw ConfigurationError("time: invalid duration \(GoText.quoted(text))")
+            }
+            lifetime = time
+        }
+        let publicKey = try Self.readKey(options["pub-key"])
+        let privateKey = try Self.readKey(options["priv-key"])
+        if let path = options["priv-key"] { notePrivateKey(path) }
+        if options["sign-method"] == "none" {
+            throw ConfigurationError("unsupported signing method: *jwt.signingMethodNone")
+        }
+        guard let algorithm = TokenAlgorithm(rawValue: options["sign-method"] ?? "") else {
+            throw ConfigurationError("auth: invalid auth signature method")
+        }
+        do throws(TokenKeyError) {
+            let key = try OpenSSLTokenKey(algorithm, privateKey: privateKey, publicKey: publicKey)
+            server.node.tokenSigner = TokenSigner(key: key, lifetimeSeconds: lifetime / 1_000_000_000)
+        } catch {
+            throw ConfigurationError("\(error)")
+        }
+    }
+
+    private static func readKey(_ path: String?) throws(ConfigurationError) -> Bytes {
+        guard let path, !path.isEmpty else { return [] }
+        do throws(DiskError) {
+            return try TextFile.readBytes(path)
+        } catch {
+            throw ConfigurationError("\(error)")
+        }
     }
 }

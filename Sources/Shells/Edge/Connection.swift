@@ -1,6 +1,8 @@
 internal import CPlatform
 internal import Glibc
+internal import HTTP2Filter
 package import Primitives
+internal import X509
 
 /// A connection with or without TLS. Reads and writes never block.
 ///
@@ -149,4 +151,81 @@ package final class Connection: @unchecked Sendable {
         _ = Glibc.close(socket.descriptor)
         budget?.release()
     }
+}
+
+extension Connection {
+    /// Starts or continues a TLS handshake on a connection from `pair`, for the fuzzer. Returns true once it is
+    /// complete.
+    package func continueHandshake(_ context: TLSContext, asServer: Bool) throws(NetworkError) -> Bool {
+        guard !isClosed else { throw .closed }
+        let session =
+            tls ?? TLSSession(context, socket: socket, party: asServer ? .client(address: nil) : .server(host: nil))
+        tls = session
+        switch session.continueHandshake() {
+        case .inProgress: return false
+        case .complete: return true
+        case .failed(let error): throw error
+        }
+    }
+}
+
+/// The other side of a connection.
+package struct ConnectionOrigin: Sendable {
+    /// The IP address; nil for a Unix socket.
+    package let host: String?
+    package let port: UInt16
+    /// A number for the IPv4 address or the IPv6 network (64 bits); 0 for a Unix socket.
+    package let network: UInt64
+    package internal(set) var isSecure = false
+    /// The common name in the verified certificate, which can be empty; nil without a certificate.
+    package internal(set) var commonName: Bytes?
+
+    init(_ name: SocketName) {
+        host = name.host
+        port = name.port
+        network = name.address.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
+    }
+
+    /// The address for the log, such as `127.0.0.1:49152`; empty for a Unix socket.
+    package var address: String { host.map { ListenAddress(host: $0, port: port).description } ?? "" }
+
+    /// The address in the format of `CallTransport.peer`, such as `ipv4:127.0.0.1:49152`.
+    package var peer: String { host.map { ($0.contains(":") ? "ipv6:" : "ipv4:") + address } ?? "unix:" }
+}
+
+/// The protocol of a connection, determined from its first bytes after TLS, like in etcd's cmux (etcd v3.6
+/// `server/embed/serve.go`).
+///
+/// The protocol that a TLS client has negotiated does not matter. Proxies offer both, and some clients offer none.
+package enum ConnectionProtocol: Hashable, Sendable {
+    /// The preface of HTTP/2.
+    case http2
+    /// HTTP/2 that `HTTP2Filter` has written.
+    case filteredHTTP2
+    /// A request line of HTTP/1.
+    case http1
+    case unknown
+
+    /// Maximum number of bytes needed for the decision.
+    static let maxPrefixByteCount = HTTP2.preface.count
+    /// Length of the longest HTTP/1 method that is recognized.
+    private static let maxMethodByteCount = 16
+
+    /// Returns the protocol; nil if more bytes are needed.
+    init?(prefix: Bytes) {
+        if HTTP2.preface.starts(with: prefix.prefix(Self.maxPrefixByteCount)) {
+            guard prefix.count >= Self.maxPrefixByteCount else { return nil }
+            self = .http2
+            return
+        }
+        let method = prefix.prefix { UInt8(ascii: "A")...UInt8(ascii: "Z") ~= $0 }
+        if method.count == prefix.count, method.count <= Self.maxMethodByteCount { return nil }
+        self = !method.isEmpty && prefix.dropFirst(method.count).first == UInt8(ascii: " ") ? .http1 : .unknown
+    }
+}
+
+/// A server that takes established connections.
+package protocol ConnectionSink: Sendable {
+    /// Takes ownership of a connection that has no poller. Called on any thread.
+    func take(_ connection: Connection, speaking: ConnectionProtocol)
 }

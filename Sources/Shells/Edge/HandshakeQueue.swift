@@ -1,3 +1,8 @@
+internal import DequeModule
+internal import Primitives
+internal import Synchronization
+internal import X509
+
 /// The order in which an acceptor performs the steps of handshakes. One step with hostile certificates can take 0.3 s.
 ///
 /// Networks take turns. Those from which a verified certificate has come share half of the time, so that strangers
@@ -87,4 +92,127 @@ struct HandshakeQueue<Element> {
         others.pauseEnd = max(others.pauseEnd, pauseEnd)
         if wasKnown { known.pauseEnd = pauseEnd }
     }
+}
+
+/// Limits the number and the memory of the TLS handshakes in progress, and selects the handshakes that must end.
+struct HandshakeBudget<Handshake> {
+    /// Memory in bytes that an ordinary handshake does not exceed.
+    static var ordinaryByteCount: Int { 128 << 10 }
+
+    private let maxCount: Int
+    private let maxByteCount: Int
+    private var byteCounts: [UInt64: Int] = [:]
+    /// All handshakes, and the handshakes above `ordinaryByteCount`, each with their memory in bytes.
+    private var all = (order: EvictionOrder<Handshake>(), byteCount: 0)
+    private var large = (order: EvictionOrder<Handshake>(), byteCount: 0)
+
+    init(maxCount: Int, maxByteCount: Int) {
+        self.maxCount = maxCount
+        self.maxByteCount = maxByteCount
+    }
+
+    /// The handshake that must end next; nil while the limits hold.
+    ///
+    /// Large handshakes yield first only above a quarter of the memory. A flood of ordinary ones thus cannot exclude a
+    /// long chain.
+    var excess: Handshake? {
+        if all.byteCount > maxByteCount, large.byteCount > maxByteCount / 4 { return large.order.first }
+        return all.byteCount > maxByteCount || all.order.count > maxCount ? all.order.first : nil
+    }
+
+    /// Records the memory of a new or continued handshake. A continued handshake keeps its age.
+    mutating func update(_ handshake: Handshake, number: UInt64, from network: UInt64, byteCount: Int) {
+        let previous = byteCounts.updateValue(byteCount, forKey: number)
+        if previous == nil { all.order.append(handshake, number: number, from: network) }
+        let (wasLarge, isLarge) = (previous ?? 0 > Self.ordinaryByteCount, byteCount > Self.ordinaryByteCount)
+        if isLarge, !wasLarge { large.order.append(handshake, number: number, from: network) }
+        if wasLarge, !isLarge { large.order.remove(number: number) }
+        count(previous ?? 0, times: -1)
+        count(byteCount, times: 1)
+    }
+
+    mutating func remove(number: UInt64) {
+        guard let byteCount = byteCounts.removeValue(forKey: number) else { return }
+        all.order.remove(number: number)
+        large.order.remove(number: number)
+        count(byteCount, times: -1)
+        assertAlways(all.order.count > 0 || all.byteCount == 0, "only handshakes in progress have memory")
+    }
+
+    private mutating func count(_ byteCount: Int, times factor: Int) {
+        all.byteCount += factor * byteCount
+        if byteCount > Self.ordinaryByteCount { large.byteCount += factor * byteCount }
+    }
+}
+
+/// A queue from which the networks of clients take turns. A flood of connections therefore delays only its network.
+package struct RoundRobinQueue<Element> {
+    private var queues: [UInt64: Deque<Element>] = [:]
+    /// The networks with elements, in the order of their turns.
+    private var networks = Deque<UInt64>()
+
+    package init() {}
+
+    package var isEmpty: Bool { networks.isEmpty }
+
+    /// - Parameter network: The client's `ConnectionOrigin.network`.
+    package mutating func append(_ element: Element, from network: UInt64) {
+        if queues[network] == nil { networks.append(network) }
+        queues[network, default: Deque()].append(element)
+    }
+
+    package mutating func removeAll(where isRemoved: (Element) -> Bool) {
+        queues = queues.mapValues { $0.filter { !isRemoved($0) } }.filter { !$0.value.isEmpty }
+        networks.removeAll { queues[$0] == nil }
+    }
+
+    /// Removes the next element; nil if there is none.
+    package mutating func next() -> Element? {
+        guard let network = networks.popFirst() else { return nil }
+        let next = queues[network]?.popFirst()
+        if queues[network]?.isEmpty != false {
+            queues[network] = nil
+        } else {
+            networks.append(network)
+        }
+        return next
+    }
+}
+
+/// The results of a policy for the certificates that it has accepted in the current second.
+///
+/// The policy is pure, so equal arguments have equal results. Clients often open many connections at once with one
+/// certificate, and its signature costs 7 % of a connection.
+final class RecentIdentities: Sendable {
+    private struct State {
+        var unixSeconds: Int64 = 0
+        var identities: [Credentials: CertificateIdentity] = [:]
+    }
+
+    private static let maxCount = 32
+
+    private let policy: CertificatePolicy
+    private let state = Mutex(State())
+
+    init(of policy: CertificatePolicy) {
+        self.policy = policy
+    }
+
+    /// Returns the result of `CertificatePolicy.verify`.
+    func verify(_ credentials: Credentials, unixSeconds: Int64) -> Result<CertificateIdentity, CertificateRejection> {
+        let known = state.withLock { $0.unixSeconds == unixSeconds ? $0.identities[credentials] : nil }
+        if let known { return .success(known) }
+        let result = policy.verify(credentials.chain, of: credentials.party, unixSeconds: unixSeconds)
+        state.withLock { state in
+            if state.unixSeconds != unixSeconds { state = State(unixSeconds: unixSeconds) }
+            if state.identities.count < Self.maxCount { state.identities[credentials] = try? result.get() }
+        }
+        return result
+    }
+}
+
+/// The certificates that the other side of a connection has presented, and its role and address.
+struct Credentials: Hashable {
+    let chain: [Bytes]
+    let party: CertificatePolicy.Party
 }

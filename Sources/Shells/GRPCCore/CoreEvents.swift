@@ -1,3 +1,4 @@
+internal import CGRPC
 internal import CGRPCShim
 internal import DequeModule
 internal import Edge
@@ -84,5 +85,93 @@ struct CompletionStorage {
             events.put(.init(tag: CompletionTag(rawValue: UInt(tag)), succeeded: succeeded))
         }
         return unsafe completion
+    }
+}
+
+/// Runs functions within the core's "execution context", which its private functions require. The core postpones its
+/// own work until such a function returns, and then writes to each endpoint once.
+@safe
+struct CoreEntry {
+    private let queue: OpaquePointer?
+    private let channel: OpaquePointer?
+    /// A call of an unconnected channel, for empty batches.
+    private let idleCall: OpaquePointer?
+
+    init() {
+        unsafe queue = OpaquePointer(martlet_create_callback_queue())
+        unsafe channel = grpc_lame_client_channel_create("idle", GRPC_STATUS_UNAVAILABLE, "never called")
+        unsafe idleCall = grpc_channel_create_call(
+            channel, nil, 0, queue, grpc_slice_from_static_string("/idle"), nil, gpr_inf_future(GPR_CLOCK_MONOTONIC),
+            nil)
+    }
+
+    /// - Parameter announcesCalls: True if new calls can result. The core would otherwise announce them on another
+    ///   thread.
+    func run(announcesCalls: Bool, _ body: () -> Void) {
+        withoutActuallyEscaping(body) { body in
+            var work = Work(body: body)
+            unsafe withUnsafeMutablePointer(to: &work) { context in
+                unsafe martlet_within_core(
+                    announcesCalls ? UnsafeMutableRawPointer(idleCall) : nil,
+                    { unsafe $0?.assumingMemoryBound(to: Work.self).pointee.body() }, context)
+            }
+        }
+    }
+
+    /// A pointer to the function itself would allocate memory.
+    private struct Work {
+        let body: () -> Void
+    }
+
+    func destroy() {
+        unsafe grpc_call_unref(idleCall)
+        unsafe grpc_channel_destroy(channel)
+        unsafe grpc_completion_queue_destroy(queue)
+    }
+}
+
+/// Wakes the loop of a client from any thread.
+///
+/// Several calls before the loop wakes up have the effect of one.
+///
+/// It starts an empty batch on a call of an unconnected channel. The core completes such a batch at once, which wakes
+/// the thread that waits for the queue. `@unchecked Sendable`: the pointers are used only under the lock.
+@safe
+package final class GRPCWaker: @unchecked Sendable {
+    private let isWoken = Atomic<Bool>(false)
+    private let isOpen = Mutex(true)
+    private let channel: OpaquePointer?
+    private let call: OpaquePointer?
+
+    init(queue: OpaquePointer) {
+        unsafe channel = grpc_lame_client_channel_create("wake", GRPC_STATUS_UNAVAILABLE, "never called")
+        unsafe call = grpc_channel_create_call(
+            channel, nil, 0, queue, grpc_slice_from_static_string("/wake"), nil, gpr_inf_future(GPR_CLOCK_MONOTONIC),
+            nil)
+    }
+
+    /// Makes the current poll, or the next one if there is none, return at once. Has no effect after `close`.
+    package func wake() {
+        if isWoken.exchange(true, ordering: .acquiringAndReleasing) { return }
+        isOpen.withLock { isOpen in
+            guard isOpen else { return }
+            let error = unsafe grpc_call_start_batch(call, nil, 0, CompletionTag(.wake).pointer, nil)
+            assertAlways(error == GRPC_CALL_OK, "the core rejected an empty batch: \(error.rawValue)")
+        }
+    }
+
+    /// Notes that the loop is awake. Later events need another wake.
+    func didWake() {
+        // An exchange, and not a store, to see the memory that the other threads wrote before they found the flag set.
+        _ = isWoken.exchange(false, ordering: .acquiringAndReleasing)
+    }
+
+    /// Releases the queue. Must be called once.
+    func close() {
+        isOpen.withLock { isOpen in
+            isOpen = false
+            unsafe grpc_call_unref(call)
+            unsafe grpc_channel_destroy(channel)
+        }
     }
 }

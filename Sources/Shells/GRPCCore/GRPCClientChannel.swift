@@ -1,6 +1,6 @@
 internal import CGRPC
 package import Edge
-internal import Primitives
+package import Primitives
 
 /// A gRPC client with one connection to one server, for tests, benchmarks and tools.
 ///
@@ -83,5 +83,152 @@ package final class GRPCClientChannel {
         unsafe grpc_channel_destroy(channel)
         for slot in slots { slot.destroy() }
         slots.removeAll()
+    }
+}
+
+/// An event of a client's call.
+package enum GRPCClientEvent: Hashable, Sendable {
+    /// A message from the server.
+    case message(Bytes)
+    /// The transport has accepted the message of `GRPCClientChannel.send`.
+    case sent
+    /// The call has ended, successfully or not. This is the last event of a call.
+    case ended(GRPCStatus)
+}
+
+/// The final status of a call: gRPC's status code, and a text that should be UTF-8.
+package struct GRPCStatus: Error, Hashable, Sendable {
+    package let code: Int32
+    package let message: Bytes
+
+    package init(code: Int32, message: Bytes) {
+        self.code = code
+        self.message = message
+    }
+
+    package var isSuccess: Bool { code == StatusCode.ok.rawValue }
+
+    /// The status as an etcd error. Unassigned codes become `Unknown`.
+    package var error: EtcdError { EtcdError(StatusCode(rawValue: code) ?? .unknown, message.text) }
+}
+
+/// A metadata entry of a call.
+package struct GRPCMetadataEntry: Hashable, Sendable {
+    /// Lowercase letters, digits, `-`, `_` and `.`.
+    package let key: String
+    package let value: Bytes
+
+    package init(_ key: String, _ value: String) {
+        self.key = key
+        self.value = Bytes(text: value)
+    }
+}
+
+/// The state and the core's memory of a client's call, reused from call to call.
+@safe
+struct ClientSlot {
+    /// Memory that the core reads and writes, allocated until the channel is closed.
+    let storage: UnsafeMutablePointer<martlet_call>
+    var generation: UInt32 = 0
+    var isInUse = false
+    var isUnary = false
+    /// Whether each message requests the next one.
+    var readsAutomatically = true
+    /// Whether the status has arrived.
+    var hasStatus = false
+    var sendInFlight = false
+    var readInFlight = false
+    /// Messages to send after the one in flight.
+    var waitingMessages: [Bytes] = []
+    /// Whether to half-close the stream after the last message.
+    var closesAfterMessages = false
+    /// Number of pending batches. The slot is freed only at 0.
+    var pendingCompletions = 0
+
+    init() {
+        unsafe storage = .allocate(capacity: 1)
+        unsafe martlet_call_init(storage)
+    }
+
+    /// Frees the slot's memory.
+    func destroy() {
+        unsafe martlet_call_destroy(storage)
+        unsafe storage.deallocate()
+    }
+}
+
+extension GRPCClientChannel {
+    /// Waits for an event or the timeout, and passes all available events to `body`.
+    ///
+    /// - Returns: The number of events and completed operations.
+    @discardableResult
+    package func poll(timeoutNanoseconds: UInt64, _ body: (CallID, GRPCClientEvent) -> Void) -> Int {
+        let waiting = backlog
+        backlog.removeAll()
+        for (call, event) in waiting { body(call, event) }
+        return waiting.count + takeCompletions(timeoutNanoseconds: waiting.isEmpty ? timeoutNanoseconds : 0, body)
+    }
+
+    /// Waits for a completion, and then takes completions from the queue until it is empty.
+    @discardableResult
+    func takeCompletions(timeoutNanoseconds: UInt64, _ body: (CallID, GRPCClientEvent) -> Void) -> Int {
+        var completions = 0
+        let (time, overflows) = martlet_monotonic_now().addingReportingOverflow(timeoutNanoseconds)
+        var deadline = overflows ? gpr_inf_future(GPR_CLOCK_MONOTONIC) : martlet_monotonic_time(time)
+        while true {
+            let event = unsafe grpc_completion_queue_next(queue, deadline, nil)
+            guard unsafe event.type == GRPC_OP_COMPLETE else { return completions }
+            completions += 1
+            deadline = martlet_monotonic_time(0)
+            complete(
+                unsafe CompletionTag(rawValue: UInt(bitPattern: event.tag)), succeeded: unsafe event.success != 0, body)
+        }
+    }
+
+    private func complete(_ tag: CompletionTag, succeeded: Bool, _ body: (CallID, GRPCClientEvent) -> Void) {
+        if tag.event == .wake {
+            waker.didWake()
+            return
+        }
+        let slot = tag.slot
+        assertAlways(slots[slot].generation == tag.generation && slots[slot].pendingCompletions > 0)
+        slots[slot].pendingCompletions -= 1
+        let call = callID(ofSlot: slot)
+        switch tag.event {
+        case .send:
+            if succeeded { sendWaiting(slot: slot) } else { slots[slot].sendInFlight = false }
+            if succeeded { body(call, .sent) }
+        case .read:
+            slots[slot].readInFlight = false
+            if let message = takeMessage(slot: slot) {
+                body(call, .message(message))
+                if slots[slot].readsAutomatically { read(call) }
+            }
+        case .finish:
+            if let message = takeMessage(slot: slot) { body(call, .message(message)) }
+            slots[slot].hasStatus = true
+        case .close:
+            slots[slot].hasStatus = true
+        case .request, .shutdown, .wake, nil: break
+        }
+        if slots[slot].pendingCompletions == 0, slots[slot].hasStatus {
+            let status = status(slot: slot)
+            free(slot: slot)
+            body(call, .ended(status))
+        }
+    }
+
+    private func takeMessage(slot: Int) -> Bytes? {
+        guard let buffer = unsafe slots[slot].storage.pointee.received else { return nil }
+        unsafe slots[slot].storage.pointee.received = nil
+        var bytes: Bytes?
+        _ = unsafe ReceivedMessage(buffer).withMessage(limit: .max) { bytes = Bytes(copying: $0) }
+        return bytes
+    }
+
+    private func status(slot: Int) -> GRPCStatus {
+        let storage = unsafe slots[slot].storage
+        let message = unsafe withUnsafePointer(to: &storage.pointee.status_details) { unsafe Bytes(copying: $0) }
+        return unsafe GRPCStatus(code: storage.pointee.status.rawValue, message: message)
     }
 }

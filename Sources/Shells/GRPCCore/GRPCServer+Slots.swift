@@ -119,3 +119,122 @@ extension GRPCServer {
         freeSlots.append(slot)
     }
 }
+
+/// The state and the core's memory of one call, reused from call to call.
+///
+/// ```
+///           request          response: finishing
+/// free -> armed -> open <                        > (no pending batch) -> free
+///                            ended by the client
+/// ```
+@safe
+struct CallSlot {
+    enum Phase {
+        /// Not in use.
+        case free
+        /// The core will use the slot for the next call.
+        case armed
+        /// The call is in progress and has no response.
+        case open
+        /// The core has the status, or will get it after the message in flight.
+        case finishing
+        /// The client or the core has ended the call.
+        case ended
+    }
+
+    /// Operations that were started or requested.
+    struct Flags: OptionSet {
+        let rawValue: UInt8
+
+        /// The core has the initial metadata.
+        static let initialMetadataSent = Flags(rawValue: 1 << 0)
+        /// The core reports the end of the call.
+        static let closeWatched = Flags(rawValue: 1 << 1)
+        /// A message to the client is in flight.
+        static let sendInFlight = Flags(rawValue: 1 << 2)
+        /// The next message was requested from the core.
+        static let readInFlight = Flags(rawValue: 1 << 3)
+        /// The handler has paused the client's messages.
+        static let readsPaused = Flags(rawValue: 1 << 4)
+        /// The client sends no more messages.
+        static let halfClosed = Flags(rawValue: 1 << 5)
+        /// The status is sent after the message in flight.
+        static let statusWaits = Flags(rawValue: 1 << 6)
+        /// The call counts as started, but not as ended.
+        static let isCounted = Flags(rawValue: 1 << 7)
+    }
+
+    /// Memory that the core reads and writes, allocated until the server is closed.
+    let storage: UnsafeMutablePointer<martlet_call>
+    /// Completions of the call's request and batches.
+    let completions = CompletionStorage()
+    var generation: UInt32 = 0
+    var phase = Phase.free
+    /// Index of the slot's method in `GRPCServer.registered`; `unregistered` for all other methods.
+    var registration = CallSlot.unregistered
+    var flags: Flags = []
+    /// Arrival of the call in nanoseconds on CLOCK_MONOTONIC. Only with `measuresHandling`.
+    var startTime: UInt64 = 0
+    /// Number of pending batches and requests. The slot is freed only at 0.
+    var pendingCompletions = 0
+
+    /// The call's connection; nil until it is needed.
+    var connection: ClientConnection?
+
+    static let unregistered = -1
+
+    init() {
+        unsafe storage = .allocate(capacity: 1)
+        unsafe martlet_call_init(storage)
+    }
+
+    /// Frees the slot's memory.
+    func destroy() {
+        unsafe martlet_call_destroy(storage)
+        completions.destroy()
+        unsafe storage.deallocate()
+    }
+}
+
+/// Identifies a completed operation to the core: the slot and the kind of event.
+///
+/// ```
+/// bit 63          32 31           4 3       0
+/// | generation      | slot index   | event   |      never 0, which would be a null pointer
+/// ```
+struct CompletionTag {
+    enum Event: UInt {
+        /// A new call has arrived in the slot.
+        case request = 1
+        /// The last message and the status have been sent.
+        case finish = 2
+        /// The call has ended.
+        case close = 3
+        /// A message has arrived, or the stream has ended.
+        case read = 4
+        /// A message has been sent.
+        case send = 5
+        /// Another thread has woken a client.
+        case wake = 6
+        /// All connections and calls of the server have ended.
+        case shutdown = 7
+    }
+
+    let rawValue: UInt
+
+    /// Maximum number of slots.
+    static let maxSlotCount = 1 << 28
+
+    init(rawValue: UInt) { self.rawValue = rawValue }
+
+    init(_ event: Event, slot: Int = 0, generation: UInt32 = 0) {
+        rawValue = UInt(generation) << 32 | UInt(slot) << 4 | event.rawValue
+    }
+
+    var event: Event? { Event(rawValue: rawValue & 0xf) }
+    var slot: Int { Int(rawValue >> 4 & 0xfff_ffff) }
+    var generation: UInt32 { UInt32(truncatingIfNeeded: rawValue >> 32) }
+
+    /// The tag as the core's pointer, which is never dereferenced.
+    var pointer: UnsafeMutableRawPointer? { unsafe UnsafeMutableRawPointer(bitPattern: rawValue) }
+}

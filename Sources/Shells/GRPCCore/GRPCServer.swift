@@ -2,7 +2,7 @@ internal import CGRPC
 internal import CGRPCShim
 internal import DequeModule
 package import Edge
-internal import HTTP2Filter
+package import HTTP2Filter
 internal import HeapModule
 package import Primitives
 internal import Synchronization
@@ -179,5 +179,84 @@ package final class GRPCServer: CallTransport {
             for _ in 0..<registered[registration].outstandingRequests { arm(registration) }
         }
         arm(CallSlot.unregistered)
+    }
+}
+
+/// Settings of a gRPC server. The defaults are etcd's (etcd v3.6 `server/embed/config.go`,
+/// `server/etcdserver/api/v3rpc/grpc.go`).
+package struct GRPCServerSettings: Sendable {
+    /// The limits of each connection.
+    package var http2 = FilterSettings()
+    /// Maximum memory in bytes of all connections for their streams, unread messages and unsent frames. Above it, the
+    /// largest connections are closed. etcd has no such limit.
+    package var maxRequestByteCount = 1 << 30
+    /// Receives the address of a connection that is closed for this reason, and its memory in bytes.
+    package var reportEviction: @Sendable (_ address: String, _ byteCount: Int) -> Void = { _, _ in }
+    /// Time in nanoseconds after which a `poll` takes no further requests, so that the owner's work continues.
+    package var turnNanoseconds: UInt64 = 2_000_000
+    /// Waiting time in nanoseconds of a unary call before its cancellation is watched.
+    ///
+    /// Watching costs an additional completion, which most calls avoid because they receive their response earlier.
+    package var cancellationWatchDelayNanoseconds: UInt64 = 20_000_000
+
+    /// Whether the duration of calls is measured (`--metrics extensive`), which takes two readings of the clock per
+    /// call.
+    package var measuresHandling = false
+
+    package init() {}
+}
+
+/// An error during the setup of a server.
+package enum GRPCError: Error, Hashable, Sendable, CustomStringConvertible {
+    /// `CGRPCShim` has no declarations for the installed version of the gRPC core.
+    case unsupportedCore(version: String)
+    /// The core does not behave as `CGRPCShim` declares it.
+    case selfTestFailed
+    /// The core rejected a method because its path is registered twice.
+    case methodRejected(path: String)
+    case network(NetworkError)
+
+    package var description: String {
+        switch self {
+        case .unsupportedCore(let version): "version \(version) of the gRPC core is not supported"
+        case .selfTestFailed: "the gRPC core has failed its self-test"
+        case .methodRejected(let path): "the gRPC core rejected the method \(path)"
+        case .network(let error): "\(error)"
+        }
+    }
+}
+
+/// The names of a server's services, for the errors about unknown services and methods.
+///
+/// Rules and texts are those of grpc-go (`server.go`, `handleStream`).
+struct ServiceNames {
+    private let names: Set<Bytes>
+
+    /// Creates the list from the paths of methods, `/service/method`.
+    init(paths: [String]) {
+        names = Set(paths.map { Self.split(Bytes(text: $0))?.service ?? [] })
+    }
+
+    /// Maximum length in bytes of an unknown name in an error.
+    private static let maxQuotedByteCount = 4096
+
+    /// Returns the error for a path that is not registered.
+    func error(forPath path: Bytes) -> EtcdError {
+        guard let (service, method) = Self.split(path) else {
+            return EtcdError(.unimplemented, "malformed method name: \(path.quotedPrefix)")
+        }
+        func text(_ name: Bytes) -> String { Bytes(name.prefix(Self.maxQuotedByteCount)).text }
+        if names.contains(service) {
+            return EtcdError(.unimplemented, "unknown method \(text(method)) for service \(service.text)")
+        }
+        return EtcdError(.unimplemented, "unknown service \(text(service))")
+    }
+
+    /// Splits a path at its last slash, without the leading one; nil if there is no other slash.
+    private static func split(_ path: Bytes) -> (service: Bytes, method: Bytes)? {
+        let slash = UInt8(ascii: "/")
+        let name = path.first == slash ? path.dropFirst() : path[...]
+        guard let last = name.lastIndex(of: slash) else { return nil }
+        return (Bytes(name[..<last]), Bytes(name[(last + 1)...]))
     }
 }

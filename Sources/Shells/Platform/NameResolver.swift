@@ -1,6 +1,7 @@
 internal import CPlatform
 internal import Glibc
 internal import Primitives
+internal import Synchronization
 
 /// Access to the system's DNS resolver.
 package enum NameResolver {
@@ -170,5 +171,90 @@ package enum NameResolver {
 
     private static func string(_ text: [CChar]) -> String {
         String(decoding: text.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
+    }
+}
+
+extension NameResolver {
+    /// The names come from the configuration and from the members of the cluster.
+    private static let lookups = SharedLookups<String, Result<[String], Failure>>(
+        maxKeyCount: 256, maxWaiterCount: .max)
+
+    /// Looks up the addresses of a host on its own thread, so that a name without a response delays no other name.
+    ///
+    /// - Parameter completion: Called on any thread.
+    package static func lookUp(_ host: String, completion: @escaping @Sendable (Result<[String], Failure>) -> Void) {
+        lookups.run(host) {
+            Result { () throws(Failure) in try addresses(of: host) }
+        } completion: { result in
+            completion(result ?? .failure(Failure("lookup \(host): no thread is available")))
+        }
+    }
+}
+
+/// Repeats failed lookups until 30 s after its first lookup (etcd v3.6 `pkg/netutil/netutil.go`).
+package final class PatientResolver {
+    private static let second: UInt64 = 1_000_000_000
+
+    private let clock = RealClock()
+    private var firstLookup: UInt64?
+
+    package init() {}
+
+    /// Returns the addresses of a name or of a numeric host, in their usual spelling. Blocks.
+    package func addresses(of host: String) throws(NameResolver.Failure) -> [String] {
+        if let address = HostAddress.canonical(host) { return [address] }
+        let start = firstLookup ?? clock.monotonicNanoseconds()
+        firstLookup = start
+        while true {
+            do throws(NameResolver.Failure) {
+                return try NameResolver.addresses(of: host)
+            } catch {
+                guard clock.monotonicNanoseconds() - start < 30 * Self.second else { throw error }
+                Pause.sleep(nanoseconds: Self.second)
+            }
+        }
+    }
+}
+
+/// Runs blocking lookups, each key on its own thread, so that a lookup without a response delays no other key. Callers
+/// with the same key share the lookup in progress.
+package final class SharedLookups<Key: Hashable & Sendable, Value: Sendable>: Sendable {
+    /// Receives the result on any thread; nil if there are too many lookups, or the system has no thread for another
+    /// one.
+    package typealias Completion = @Sendable (Value?) -> Void
+
+    private enum Admission {
+        case first, joined, rejected
+    }
+
+    private let waiters = Mutex<[Key: [Completion]]>([:])
+    private let maxKeyCount: Int
+    private let maxWaiterCount: Int
+
+    /// - Parameters:
+    ///   - maxKeyCount: Maximum number of lookups in progress, and thus of threads.
+    ///   - maxWaiterCount: Maximum number of callers that share one lookup.
+    package init(maxKeyCount: Int, maxWaiterCount: Int) {
+        self.maxKeyCount = maxKeyCount
+        self.maxWaiterCount = maxWaiterCount
+    }
+
+    /// Starts a lookup, unless one for the same key is in progress.
+    package func run(_ key: Key, lookup: @escaping @Sendable () -> Value, completion: @escaping Completion) {
+        let admission = waiters.withLock { waiters -> Admission in
+            let count = waiters[key]?.count ?? 0
+            guard count == 0 ? waiters.count < maxKeyCount : count < maxWaiterCount else { return .rejected }
+            waiters[key, default: []].append(completion)
+            return count == 0 ? .first : .joined
+        }
+        switch admission {
+        case .first: if createThread(name: "lookup", { self.complete(key, lookup()) }) != 0 { complete(key, nil) }
+        case .joined: break
+        case .rejected: completion(nil)
+        }
+    }
+
+    private func complete(_ key: Key, _ value: Value?) {
+        for waiter in waiters.withLock({ $0.removeValue(forKey: key) }) ?? [] { waiter(value) }
     }
 }

@@ -1,3 +1,4 @@
+internal import CPlatform
 internal import Glibc
 
 /// The memory that this process can use.
@@ -14,4 +15,74 @@ package enum SystemMemory {
 
     /// Reads a limit; nil if there is none (`max`).
     static func limit(in text: String) -> Int? { Int(text.prefix { $0 != "\n" }) }
+}
+
+/// Configures how the process reuses freed memory.
+package enum FreedMemory {
+    /// Maximum amount of free memory that is kept, in bytes. It is large enough for common responses, such as a list of
+    /// 500 objects. Larger responses are rare.
+    private static let keptByteCount = 8 << 20
+
+    /// Keeps freed memory for reuse instead of returning it to the system immediately. Otherwise a response of about
+    /// 100 KiB would need new pages from the system each time, which costs more than filling them.
+    ///
+    /// Call this before other threads start. A failure is ignored, because it only affects performance.
+    package static func keepForReuse() {
+        _ = martlet_keep_freed_memory(keptByteCount)
+    }
+}
+
+/// Memory usage of the C library's heap, in bytes. The heap also contains Swift objects.
+package struct HeapStatistics: Sendable {
+    /// Allocated memory.
+    package let allocatedByteCount: Int
+    /// Memory obtained from the system.
+    package let reservedByteCount: Int
+
+    /// Reads the current values. Other threads cannot allocate memory in the meantime.
+    package init() {
+        var allocated = 0
+        var reserved = 0
+        unsafe martlet_heap_statistics(&allocated, &reserved)
+        allocatedByteCount = allocated
+        reservedByteCount = reserved
+    }
+}
+
+/// Keeps the memory of this process from being swapped out.
+package enum MemoryLock {
+    /// The system does not permit that the memory is locked.
+    package struct LockError: Error, CustomStringConvertible {
+        package let description: String
+    }
+
+    /// Number of the capability that permits any amount of locked memory (`man 7 capabilities`).
+    private static let capability = 14
+
+    /// Locks all pages that the process uses, now and later.
+    ///
+    /// The system must permit any amount. Otherwise, the process could not allocate memory once it has reached its
+    /// limit.
+    package static func lock() throws(LockError) {
+        var limit = rlimit()
+        _ = unsafe getrlimit(__rlimit_resource_t(__RLIMIT_MEMLOCK.rawValue), &limit)
+        let status = (try? TextFile.read("/proc/self/status")) ?? ""
+        guard limit.rlim_cur == UInt.max || isCapable(status) else {
+            throw LockError(
+                description:
+                    "cannot lock the memory: this requires the capability IPC_LOCK or an unlimited RLIMIT_MEMLOCK")
+        }
+        guard mlockall(MCL_CURRENT | MCL_FUTURE | Int32(MCL_ONFAULT)) == 0 else {
+            throw LockError(description: "cannot lock the memory: \(SystemError.text(errno))")
+        }
+    }
+
+    /// Returns whether a process may lock any amount of memory.
+    ///
+    /// - Parameter status: Its `/proc/self/status`.
+    static func isCapable(_ status: String) -> Bool {
+        let line = status.split(separator: "\n").first { $0.hasPrefix("CapEff:") }
+        let capabilities = line.flatMap { UInt64($0.dropFirst(7).trimmingPrefix { $0 == "\t" }, radix: 16) } ?? 0
+        return capabilities & 1 << capability != 0
+    }
 }

@@ -14,6 +14,7 @@ internal import Raft
 internal import RaftStorage
 internal import Replica
 internal import Store
+internal import Synchronization
 
 /// The thread that owns a member. It delivers clients' calls and the events of other threads, and passes the member's
 /// jobs and messages to those threads.
@@ -272,4 +273,41 @@ extension ReplicaLoop: ReplicaEnvironment {
     }
 
     func replicaStopped(_ error: NodeError?) { outcome = error.map { .failure($0) } ?? .success(()) }
+}
+
+/// A queue of events from other threads for the loop. Adding an event wakes the loop.
+final class LoopMailbox: Sendable {
+    private let events = Mutex<[LoopEvent]>([])
+    private let wake: @Sendable () -> Void
+
+    init(wake: @escaping @Sendable () -> Void) {
+        self.wake = wake
+    }
+
+    func put(_ input: ReplicaInput) { put(.input(input)) }
+
+    func put(_ event: LoopEvent) {
+        let isFirst = events.withLock { events in
+            events.append(event)
+            return events.count == 1
+        }
+        // The loop takes all events at once, so only the first event has to wake it.
+        if isFirst { wake() }
+    }
+
+    /// Removes and returns all events in the order in which they were added.
+    func takeAll() -> [LoopEvent] {
+        events.withLock { events in
+            guard !events.isEmpty else { return [] }
+            defer { events = [] }
+            return events
+        }
+    }
+}
+
+/// An event that another thread reports to the loop.
+enum LoopEvent: Sendable {
+    case input(ReplicaInput)
+    /// An event of the JSON gateway.
+    case gateway(GatewayEvent)
 }

@@ -108,3 +108,56 @@ public final class Server: Sendable {
     ///   cluster.
     public func waitUntilStopped() async throws { try await stopped.wait() }
 }
+
+/// An event that occurs once, and that tasks can wait for.
+final class Milestone: Sendable {
+    private struct State {
+        var result: Result<Void, ServerError>?
+        var waiters: [CheckedContinuation<Void, any Error>] = []
+    }
+
+    private let state = Mutex(State())
+
+    /// Resumes all waiting tasks. Only the first call has an effect.
+    func complete(_ result: Result<Void, ServerError>) {
+        let waiters = state.withLock { state in
+            guard state.result == nil else { return [] as [CheckedContinuation<Void, any Error>] }
+            state.result = result
+            defer { state.waiters = [] }
+            return state.waiters
+        }
+        for waiter in waiters { waiter.resume(with: result) }
+    }
+
+    /// Waits until the event has occurred.
+    ///
+    /// - Throws: The error with which it was completed.
+    func wait() async throws {
+        try await withCheckedThrowingContinuation { continuation in
+            let result = state.withLock { state in
+                if state.result == nil { state.waiters.append(continuation) }
+                return state.result
+            }
+            if let result { continuation.resume(with: result) }
+        }
+    }
+}
+
+/// The reason why a member is not running.
+public enum ServerError: Error, Equatable, CustomStringConvertible {
+    /// The member could not start, for example because a port is in use or the cluster rejected it.
+    case startFailed(String)
+    /// A failure stopped the member, for example a disk error.
+    case failed(String)
+    /// A shutdown was requested before the member was ready.
+    case shutDown
+
+    /// The reason in words.
+    public var description: String {
+        switch self {
+        case .startFailed(let reason): "failed to start: \(reason)"
+        case .failed(let reason): "the member had to stop: \(reason)"
+        case .shutDown: "the member was shut down before it was ready"
+        }
+    }
+}

@@ -1,3 +1,4 @@
+package import Primitives
 internal import SimulatedPlatform
 
 /// The events of a run in order: a hash of all events, and the latest ones as text.
@@ -71,4 +72,20 @@ struct SimulationTrace {
     mutating func mix(disk: SimulatedDisk) {
         hashOfAll.mix(disk.traceHash.value)
     }
+}
+
+/// A rule violation found by a simulation run. The seed and the commit are sufficient to reproduce it.
+package struct SimulationFailure: Error, CustomStringConvertible {
+    /// Description of the violation.
+    package var text: String
+    /// The last events before the violation.
+    package var trace: [String] = []
+    /// All client requests and responses, for `martlet-sim check-history`; nil if the run does not record them.
+    package var recordedHistory: Bytes?
+
+    init(_ text: String) {
+        self.text = text
+    }
+
+    package var description: String { ([text] + trace.map { "  \($0)" }).joined(separator: "\n") }
 }

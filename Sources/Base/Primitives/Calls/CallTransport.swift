@@ -106,3 +106,118 @@ extension CallTransport {
         return isEqual
     }
 }
+
+/// Handles the calls that a `CallTransport` receives.
+///
+/// The transport calls all functions on its owner's thread. The handler may call any function of the transport, and may
+/// respond at once or later. A `message` is in the transport's memory and valid only until the function returns.
+package protocol CallHandler: AnyObject {
+    /// Handles a unary call. Respond with `respond` or `fail`, now or later.
+    func unaryCall(_ call: CallID, method: MethodIndex, message: RawSpan)
+
+    /// Handles a call of a server-streaming method. Respond with `send`, then `finish`.
+    func serverStreamCall(_ call: CallID, method: MethodIndex, message: RawSpan)
+
+    /// Handles a new bidirectional stream, whose messages `streamMessage` receives.
+    func streamOpened(_ call: CallID, method: MethodIndex)
+
+    /// Handles the next message of a bidirectional stream.
+    func streamMessage(_ call: CallID, message: RawSpan)
+
+    /// Called when the client sends no more messages on a bidirectional stream. The server may still send, unless
+    /// `callEnded` follows.
+    func streamHalfClosed(_ call: CallID)
+
+    /// Called when the transport has accepted the last message of a stream. The next one may be sent.
+    func sendCompleted(_ call: CallID)
+
+    /// Called when a call has ended without a response: the client cancelled it or disconnected, its deadline passed,
+    /// or a message of a stream was too long. The ID is no longer valid, but `CallTransport.method` still accepts it.
+    ///
+    /// Not called for calls that ended with `respond`, `fail` or `finish`.
+    func callEnded(_ call: CallID)
+}
+
+/// Identifies a call from its arrival until its end.
+///
+/// The value may be stored and sent to other threads. After the call has ended, functions ignore its ID. `generation`
+/// grows each time the slot is reused, so that no other call gets the same ID.
+package struct CallID: Hashable, Sendable, CustomStringConvertible {
+    /// Index of the call's slot.
+    package let index: UInt32
+    /// Number of earlier calls in this slot.
+    package let generation: UInt32
+
+    package init(index: UInt32, generation: UInt32) {
+        self.index = index
+        self.generation = generation
+    }
+
+    /// First index of the JSON gateway's slots. All other transports have lower indexes.
+    package static let firstGatewayIndex: UInt32 = 1 << 27
+
+    package var isGateway: Bool { index >= Self.firstGatewayIndex }
+
+    /// Index for arrays of state by call: even for gRPC, odd for the JSON gateway, so that both kinds have low numbers.
+    package var arrayIndex: Int { Int((index << 1 | index >> 27) & (1 << 28 - 1)) }
+
+    package var description: String { "\(index).\(generation)" }
+}
+
+/// A method of the server.
+package struct GRPCMethod: Hashable, Sendable {
+    /// Number of messages in each direction.
+    package enum Kind: Hashable, Sendable {
+        /// One request, one response.
+        case unary
+        /// One request, any number of responses.
+        case serverStream
+        /// Any number of messages in both directions.
+        case bidirectional
+    }
+
+    /// Path of the HTTP/2 request: `/package.Service/Method`.
+    package let path: String
+    package let kind: Kind
+    /// Number of calls of this method that the gRPC core may deliver before the server requests more.
+    ///
+    /// The core searches all outstanding requests for each completion, so that a higher number makes all calls slightly
+    /// slower. Frequently called methods need many. Further calls wait in the core until the next poll.
+    package let outstandingRequests: Int
+
+    package init(path: String, kind: Kind, outstandingRequests: Int = 2) {
+        self.path = path
+        self.kind = kind
+        self.outstandingRequests = outstandingRequests
+    }
+}
+
+/// Identifies a method by its index in the list given to the transport.
+package struct MethodIndex: RawRepresentable, Hashable, Sendable {
+    package let rawValue: Int
+
+    package init(rawValue: Int) { self.rawValue = rawValue }
+    package init(_ value: Int) { self.rawValue = value }
+}
+
+/// The header fields of calls.
+package enum CallMetadata {
+    /// The keys of all metadata that the services read. Transports drop all other metadata.
+    package static let keys: [StaticString] = [
+        "client-api-version", "hasleader", "token", "authorization", "grpcgateway-accept",
+    ]
+}
+
+/// Counts the calls of a transport that has no metrics of its own.
+package protocol CallCounter: AnyObject {
+    /// Counts a call that begins.
+    func countStart(of method: MethodIndex)
+    /// Counts a message from the client.
+    func countReceived(_ method: MethodIndex, byteCount: Int)
+    /// Counts a message to the client.
+    func countSent(_ method: MethodIndex, byteCount: Int)
+    /// Counts a call that ends.
+    ///
+    /// - Parameter start: Time in nanoseconds on the clock of `CallTransport.clockNanoseconds` when it began.
+    func countEnd(of method: MethodIndex, _ status: StatusCode, start: UInt64)
+}

@@ -1,4 +1,6 @@
+internal import Auth
 internal import EtcdMessages
+internal import MVCC
 package import Primitives
 package import Store
 
@@ -156,4 +158,12 @@ package struct LeaseCounters: Equatable, Sendable {
     package mutating func revoked() { revokedCount += 1 }
     package mutating func renewed() { renewedCount += 1 }
     package mutating func expired() { expiredCount += 1 }
+}
+
+extension Lessor: LeaseAttachments {}
+
+extension Lessor: LeaseKeys {
+    package func keys(attachedTo lease: LeaseID) -> AnySequence<Bytes> {
+        self.lease(lease)?.unorderedKeys ?? AnySequence([])
+    }
 }

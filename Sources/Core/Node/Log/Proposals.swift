@@ -1,9 +1,10 @@
 internal import Apply
 package import Auth
 internal import DequeModule
-internal import EtcdMessages
+internal import Environment
+package import EtcdMessages
 internal import MVCC
-internal import Primitives
+package import Primitives
 internal import Raft
 internal import Store
 
@@ -292,5 +293,88 @@ struct PendingProposals {
             queue.removeFirst()
         }
         return expired
+    }
+}
+
+/// A change to propose: one encoded field of an `InternalRaftRequest`.
+///
+/// A client's request is always encoded again. etcd's releases interpret some valid encodings differently: up to 3.6, a
+/// `range_end` that is present but empty selects all following keys.
+package struct Proposal: Sendable {
+    /// The field of `InternalRaftRequest` that contains the request.
+    package var field: Field
+    /// The encoded request.
+    package var payload: Bytes
+
+    package init(_ field: Field, payload: Bytes) {
+        self.field = field
+        self.payload = payload
+    }
+
+    package init(_ field: Field, _ message: some EtcdMessage) {
+        self.init(field, payload: message.encoded())
+    }
+
+    /// The fields of `InternalRaftRequest` that are proposed (etcd v3.6 `api/etcdserverpb/raft_internal.proto`).
+    package enum Field: Int, Sendable {
+        case put = 4
+        case deleteRange = 5
+        case txn = 6
+        case compaction = 7
+        case leaseGrant = 8
+        case leaseRevoke = 9
+        case alarm = 10
+        case leaseCheckpoint = 11
+        case authEnable = 1000
+        case authDisable = 1011
+        case authenticate = 1012
+        case authUserAdd = 1100
+        case authUserDelete = 1101
+        case authUserChangePassword = 1103
+        case authUserGrantRole = 1104
+        case authUserRevokeRole = 1105
+        case authRoleAdd = 1200
+        case authRoleDelete = 1201
+        case authRoleGrantPermission = 1203
+        case authRoleRevokePermission = 1204
+        case clusterVersionSet = 1300
+        case clusterMemberAttrSet = 1301
+        case downgradeInfoSet = 1302
+    }
+}
+
+/// Generates request IDs that a member never repeats, not even after a restart.
+///
+/// etcd combines 2 bytes of the member id, 5 bytes of the time in milliseconds, and a 1-byte counter that overflows
+/// into the time (etcd v3.6 `pkg/idutil/id.go`). IDs repeat after a restart if the server generated more than 256 per
+/// millisecond, or if its clock was set back. A client of the new process could then receive the result of an old
+/// proposal that this member's log has lost but the leader's log still has. Therefore each process starts its counter
+/// at one of 2^47 values, derived from two clocks and the member id. For a million proposals, the probability of a
+/// repeated ID is below 10^-8.
+struct RequestIDGenerator {
+    private let prefix: UInt64
+    private var suffix: UInt64
+
+    private static let suffixMask: UInt64 = (1 << 48) - 1
+
+    /// - Parameters:
+    ///   - unixNanoseconds: Start time of the wall clock, which may be set back.
+    ///   - monotonicNanoseconds: Start time of the monotonic clock, which restarts with the machine.
+    init(member: MemberID, unixNanoseconds: Int64, monotonicNanoseconds: UInt64) {
+        prefix = (member.rawValue & 0xffff) << 48
+        var entropy = SeededEntropy(seed: member.rawValue ^ UInt64(bitPattern: unixNanoseconds))
+        var own = SeededEntropy(seed: entropy.next() ^ monotonicNanoseconds)
+        suffix = own.next() & (Self.suffixMask >> 1)
+        if Canary.requestNumbersReused.isChosen {
+            suffix = UInt64(max(0, unixNanoseconds)) / 1_000_000 << 8 & Self.suffixMask
+        }
+    }
+
+    /// The ID that `next` returned last.
+    var last: UInt64 { prefix | suffix }
+
+    mutating func next() -> UInt64 {
+        suffix = (suffix + 1) & Self.suffixMask
+        return prefix | suffix
     }
 }

@@ -185,3 +185,110 @@ final class Replication: Component {
         state.raft.compactLog(through: retention.compactionIndex(of: state.raft.log))
     }
 }
+
+/// Determines how many applied entries Raft's log keeps in memory for slow followers.
+///
+/// ```
+///   compacted     kept: limited by number of entries and by bytes     applied
+///   ----+-----------------------------------------------------------------+-----
+/// ```
+/// A follower that needs earlier entries receives a snapshot. etcd limits only the number of entries (etcd v3.6
+/// `server/etcdserver/server.go`, `compactRaftLog`): 5,000 entries of 1.5 MiB would take 7 GiB.
+struct LogRetention {
+    let settings: NodeSettings
+    /// Whether there is no other member that could need entries.
+    let isAlone: Bool
+    /// Last entry of the oldest snapshot that is scheduled, in transfer or was sent recently; nil if there is none. Its
+    /// receiver needs the following entries next, so the log keeps more entries, but still within a limit.
+    let neededIndex: LogIndex?
+
+    private var entryLimit: UInt64 { settings.snapshotCatchUpEntryCount }
+    private var byteLimit: Int {
+        neededIndex == nil ? settings.catchUpByteCount : settings.transferCatchUpByteCount
+    }
+
+    /// Returns the index up to which the log can be compacted now; `compactedIndex` if nothing is to be removed.
+    ///
+    /// - Precondition: No snapshot is being installed. All applied entries after `compactedIndex` are then in the log.
+    func compactionIndex(of log: RaftLog) -> LogIndex {
+        if isAlone { return log.appliedIndex }
+        // Removing entries moves the remaining ones. Wait until the limit is exceeded by an eighth.
+        let heldCount = log.appliedIndex.rawValue - log.compactedIndex.rawValue
+        let byteLimit = byteLimit
+        guard heldCount > entryLimit + entryLimit / 8 || log.byteCount > byteLimit + byteLimit / 8 else {
+            return log.compactedIndex
+        }
+        var index = log.compactedIndex
+        var byteCount = log.byteCount
+        for entry in log.entries(after: log.compactedIndex, through: log.appliedIndex) {
+            let isBeyondCount = log.appliedIndex.rawValue - index.rawValue > entryLimit
+            let isNeeded = neededIndex.map { index >= $0 } ?? false
+            guard byteCount > byteLimit || (isBeyondCount && !isNeeded) else { break }
+            byteCount -= entry.data?.count ?? 0
+            index = LogIndex(entry.index)
+        }
+        return index
+    }
+}
+
+/// Raft's clock: one tick per heartbeat interval.
+final class RaftClock: Component {
+    private let state: NodeState
+    private let peers: Peers
+    /// Whether the member participates in Raft. False until the initial corruption check has passed.
+    private(set) var isRunning = false
+    /// Time of the next tick, in nanoseconds of the monotonic clock.
+    private var nextTick: UInt64
+    /// Time until which the first election may be advanced; nil if it no longer may.
+    private var advanceDeadline: UInt64?
+
+    /// Time after the start in which the first election may be advanced, in nanoseconds.
+    private static let advancePeriod: UInt64 = 5_000_000_000
+
+    init(_ state: NodeState, peers: Peers) {
+        self.state = state
+        self.peers = peers
+        nextTick = state.now + state.settings.heartbeatIntervalNanoseconds
+    }
+
+    /// Starts to participate in Raft. If this member is the only voter, it campaigns at once.
+    func start() {
+        isRunning = true
+        let configuration = state.raft.configuration
+        if configuration.voters == [state.memberID.rawValue] && configuration.votersOutgoing.isEmpty {
+            state.raft.campaign()
+        } else if state.settings.advancesFirstElection {
+            advanceDeadline = state.now + Self.advancePeriod
+        }
+    }
+
+    /// Whether Raft needs ticks. A leader that is the only member has no followers for heartbeats and cannot lose its
+    /// leadership.
+    private var needsTicks: Bool { isRunning && !(state.raft.isAlone && state.isLeader) }
+
+    var nextDeadline: UInt64 { needsTicks ? nextTick : .max }
+
+    /// Advances Raft's clock by at most one tick. Missed ticks are dropped: after a pause of the process or the
+    /// machine, they would exceed the election timeout at once and start a needless election (like Go's tickers, etcd
+    /// v3.6 `server/etcdserver/raft.go`).
+    func tick() {
+        guard state.now >= nextTick else { return }
+        let interval = state.settings.heartbeatIntervalNanoseconds
+        nextTick += interval
+        if nextTick <= state.now { nextTick = state.now + interval }
+        if needsTicks { state.raft.tick() }
+    }
+
+    /// Shortens the wait for the first election once the member is connected to others. A follower without a leader
+    /// then campaigns sooner than later in its life (`--initial-election-tick-advance`; etcd v3.6
+    /// `server/etcdserver/server.go`, `adjustTicks`).
+    func step() {
+        guard let deadline = advanceDeadline, peers.connectionCount > 1 else { return }
+        advanceDeadline = nil
+        guard state.now < deadline else { return }
+        // Leave two ticks for a leader's heartbeat to arrive.
+        for _ in 0..<max(0, state.settings.electionTickCount - 2) where state.raft.role == .follower {
+            state.raft.tick()
+        }
+    }
+}

@@ -97,3 +97,81 @@ extension NodeOpening {
         ]
     }
 }
+
+/// Log lines about promoted learners that are still learners in the store, as etcd 3.5.1 to 3.5.19 leave them (etcd
+/// issue 19557). The messages are those of etcd 3.6, which repairs the store in the same two cases.
+enum PromotionNotes {
+    /// - Parameters:
+    ///   - stored: the members in the store.
+    ///   - snapshot: the members in the last `.snap` file.
+    ///   - entries: the entries after the snapshot that the store holds.
+    static func lines(
+        stored: [ClusterMember], snapshot: [ClusterMember], entries: ArraySlice<RaftEntry>
+    ) -> [String] {
+        let learners = Set(stored.filter(\.isLearner).map(\.id))
+        let synced = snapshot.filter { !$0.isLearner && learners.contains($0.id) }
+        return synced.map { "Syncing member in v3store: \($0.id)" }
+            + entries.compactMap(promotedMember).map { id in
+                learners.contains(id)
+                    ? "Forcibly apply member promotion request: \(id)" : "ignore already promoted member: \(id)"
+            }
+    }
+
+    private static func promotedMember(_ entry: RaftEntry) -> MemberID? {
+        guard entry.type == .confChange, let change = try? ConfChange(decoding: entry.data ?? []),
+            let context = try? ConfChangeContext(decoding: change.context ?? []), context.isPromote
+        else { return nil }
+        return MemberID(change.nodeID)
+    }
+}
+
+/// Members as etcd 3.5 determines them. The same way works for a store whose members are those of another cluster.
+extension NodeOpening {
+    /// Replaces the members in the store by those of the version 2 store in the last snapshot, changed by the entries
+    /// after it (`MembershipImage`). Returns messages for the operator.
+    func recoverMembers(_ log: OpenLog, _ applier: Applier) throws(NodeError) -> [String] {
+        let cluster = applier.cluster
+        var image = MembershipImage()
+        if log.snapshot.index > 0 {
+            guard let snapshot = try loadSnapshot(log.snapshot), let found = try MembershipImage(snapshot, settings)
+            else {
+                return [
+                    "there is no readable .snap file of the snapshot at \(log.snapshot.index): using the members in the store, "
+                        + "which may be out of date"
+                ]
+            }
+            image = found
+            // `etcdctl snapshot restore` writes no version; in a store of etcd 3.6 or later it is up to date.
+            if cluster.storageVersion != nil { image.version = image.version ?? cluster.version }
+        }
+        let before = cluster.members
+        cluster.replace(by: image)
+        let entries = log.entries.prefix { $0.index <= store.appliedIndex.rawValue }
+        do throws(ApplyError) {
+            for entry in entries { try applier.applyMembershipAgain(entry) }
+        } catch {
+            throw .apply(error)
+        }
+        let notes = PromotionNotes.lines(stored: before, snapshot: image.members, entries: entries)
+        return cluster.members == before
+            ? notes : ["the members in the store were out of date; using those in the log"] + notes
+    }
+}
+
+extension MembershipImage {
+    /// Reads the members in a snapshot of etcd 3.6 or earlier; nil if they are unreadable.
+    ///
+    /// - Throws: `clientV2Data`.
+    init?(_ snapshot: RaftSnapshot, _ settings: NodeSettings) throws(NodeError) {
+        guard let membership = try? V2StoreMembership(decoding: snapshot.data ?? []) else { return nil }
+        if membership.hasClientData, !settings.ignoresV2Data { throw .clientV2Data }
+        self.init(
+            members: membership.members.map { member in
+                ClusterMember(
+                    id: member.id, name: member.name, peerURLs: member.peerURLs, clientURLs: member.clientURLs,
+                    isLearner: member.isLearner)
+            },
+            removed: membership.removed, version: membership.clusterVersion.flatMap { EtcdVersion($0.text) },
+            confState: snapshot.metadata.confState)
+    }
+}

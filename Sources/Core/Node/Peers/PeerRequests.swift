@@ -1,6 +1,9 @@
 package import Apply
+internal import DequeModule
 package import EtcdMessages
+internal import HeapModule
 package import Primitives
+internal import Raft
 
 /// An HTTP request to another member, in addition to Raft's messages (etcd v3.6
 /// `server/etcdserver/api/etcdhttp/peer.go`, `server/lease/leasehttp`).
@@ -91,5 +94,153 @@ package final class PeerRequests {
     /// Handles the response to a request, or its failure.
     package func completed(_ number: UInt64, _ result: Result<PeerResponse, PeerRequestError>) {
         completions.removeValue(forKey: number)?(result)
+    }
+}
+
+/// Forwards client requests from a follower to the leader, because only the leader can serve them: lease renewals,
+/// times to live, and promotions of learners. Failed attempts are repeated until there is a response or the client's
+/// deadline has passed (etcd v3.6 `server/etcdserver/v3_server.go`, `LeaseRenew`, `LeaseTimeToLive`; `server.go`,
+/// `PromoteMember`).
+///
+/// ```
+/// ready ──> sent ──> completed
+///   └── retries <──┘
+/// ```
+/// Each attempt needs a connection to the leader, so their number is limited (`PeerRequest.maxForwardedCount`).
+final class LeaderRequests: Component {
+    /// The end of a forwarded request.
+    enum Outcome {
+        /// This member has become the leader, and must serve the request itself.
+        case isLeader
+        case response(Result<PeerResponse, PeerRequestError>)
+    }
+
+    private struct Request {
+        var kind: PeerRequest.Kind
+        var token: RequestToken
+        /// Handles the outcome. Returns false if the request must be sent again.
+        var complete: (Outcome) -> Bool
+    }
+
+    /// A time in nanoseconds of the monotonic clock, and the number of the request that waits for it.
+    private struct Timer: Comparable {
+        var time: UInt64
+        var number: UInt64
+
+        static func < (lhs: Timer, rhs: Timer) -> Bool { (lhs.time, lhs.number) < (rhs.time, rhs.number) }
+    }
+
+    /// Maximum number of connections of all followers together. Raft needs the remaining connections of the leader's
+    /// peer port.
+    private static let leaderConnectionCount = 3072
+    /// Time between a failed attempt and the next one, in nanoseconds.
+    private static let retryNanoseconds: UInt64 = 50_000_000
+
+    private let state: NodeState
+    private let peerRequests: PeerRequests
+    /// The requests whose clients wait, by their numbers. The queues below can also contain the numbers of ended
+    /// requests.
+    private var requests: [UInt64: Request] = [:]
+    private var numbers: [RequestToken: UInt64] = [:]
+    private var lastNumber: UInt64 = 0
+    /// Requests that wait for a leader, or for the end of an attempt.
+    private var ready: Deque<UInt64> = []
+    /// The clients' deadlines. They can arrive out of order, because a request may have waited elsewhere.
+    private var deadlines = Heap<Timer>()
+    /// The times of the next attempts, in order.
+    private var retries: Deque<Timer> = []
+    /// Numbers of attempts in progress, by member. Attempts at a silent former leader therefore do not delay new
+    /// requests.
+    private var attemptCounts: [MemberID: Int] = [:]
+
+    init(_ state: NodeState, peerRequests: PeerRequests) {
+        self.state = state
+        self.peerRequests = peerRequests
+    }
+
+    /// Queues a client's request for the leader. It waits until there is one. If the deadline passes, the client
+    /// receives an error.
+    ///
+    /// - Parameter complete: Handles the outcome. Returns false if the request must be sent again.
+    func forward(
+        _ kind: PeerRequest.Kind, _ token: RequestToken, deadline: UInt64, complete: @escaping (Outcome) -> Bool
+    ) {
+        lastNumber += 1
+        requests[lastNumber] = Request(kind: kind, token: token, complete: complete)
+        numbers[token] = lastNumber
+        ready.append(lastNumber)
+        deadlines.insert(Timer(time: deadline, number: lastNumber))
+    }
+
+    /// Drops the request of a client that has gone. Other tokens are ignored.
+    func cancel(_ token: RequestToken) {
+        if let number = numbers[token] { take(number) }
+    }
+
+    /// Removes and returns a request; nil if it has ended.
+    @discardableResult
+    private func take(_ number: UInt64) -> Request? {
+        guard let request = requests.removeValue(forKey: number) else { return nil }
+        if numbers[request.token] == number { numbers[request.token] = nil }
+        while let first = deadlines.min, requests[first.number] == nil { deadlines.removeMin() }
+        while let first = ready.first, requests[first] == nil { ready.removeFirst() }
+        return request
+    }
+
+    /// The leader, if it is another member and this member has applied its addition.
+    private var remoteLeader: ClusterMember? {
+        guard !state.isLeader, let leader = state.applier.cluster.member(state.raft.leader) else { return nil }
+        return leader.peerURLs.isEmpty ? nil : leader
+    }
+
+    var nextDeadline: UInt64 {
+        let timer = min(deadlines.min?.time ?? .max, retries.first?.time ?? .max)
+        if ready.isEmpty { return timer }
+        guard let leader = remoteLeader else { return state.isLeader ? 0 : timer }
+        return hasRoom(at: leader.id) ? 0 : timer
+    }
+
+    private func hasRoom(at member: MemberID) -> Bool {
+        let share = Self.leaderConnectionCount / max(1, state.applier.cluster.members.count - 1)
+        return attemptCounts[member] ?? 0 < min(PeerRequest.maxForwardedCount, share)
+    }
+
+    /// Rejects the requests that have timed out.
+    func tick() {
+        while let first = deadlines.min, first.time <= state.now {
+            guard let request = take(first.number) else { unreachable("the first deadline belongs to a request") }
+            state.reject(request.token, state.hasLeader ? .timeout : .noLeader)
+        }
+    }
+
+    /// Sends the queued requests to the leader.
+    func step() {
+        while let first = retries.first, first.time <= state.now {
+            retries.removeFirst()
+            if requests[first.number] != nil { ready.append(first.number) }
+        }
+        if ready.isEmpty { return }
+        if state.isLeader {
+            reached(.nodeBecameLeaderDuringRequest)
+            for number in exchange(&ready, with: []) { _ = take(number)?.complete(.isLeader) }
+        } else if let leader = remoteLeader {
+            while hasRoom(at: leader.id), let number = ready.popFirst() {
+                guard let kind = requests[number]?.kind else { continue }
+                attemptCounts[leader.id, default: 0] += 1
+                peerRequests.send(kind, to: leader) { [unowned self] in attemptEnded(number, at: leader.id, $0) }
+            }
+        }
+    }
+
+    private func attemptEnded(_ number: UInt64, at member: MemberID, _ result: Result<PeerResponse, PeerRequestError>) {
+        attemptCounts[member]? -= 1
+        if attemptCounts[member] == 0 { attemptCounts[member] = nil }
+        guard let request = requests[number] else { return }
+        if request.complete(.response(result)) {
+            take(number)
+        } else {
+            reached(.nodeLeaderRequestRetried)
+            retries.append(Timer(time: state.now + Self.retryNanoseconds, number: number))
+        }
     }
 }

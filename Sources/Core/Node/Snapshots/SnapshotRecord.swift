@@ -1,7 +1,8 @@
 internal import Apply
 internal import Environment
 internal import EtcdMessages
-internal import Primitives
+package import Primitives
+internal import Raft
 package import RaftStorage
 package import Store
 
@@ -103,4 +104,117 @@ extension V2StoreMembership {
                     clientURLs: member.clientURLs)
             }, removed: removed.sorted(), clusterVersion: version.map { Bytes(text: $0.description) })
     }
+}
+
+/// Writes a snapshot record to the log, and releases older segments.
+///
+/// The record is created from a view of the store's file. A start from this record therefore finds all of its contents
+/// in the file (ordering rules 6 and 11).
+package struct SnapshotRecordJob: Sendable {
+    private let contents: SnapshotContents
+    /// State with a commit index that includes the snapshot. Without it, a reader of the log considers the record
+    /// invalid.
+    private let hardState: HardState
+    private let settings: NodeSettings
+
+    /// Index of the last entry in the file.
+    package var index: LogIndex { contents.index }
+
+    init(view: StoreView, hardState: HardState, settings: NodeSettings) throws(NodeError) {
+        do throws(StoreError) {
+            contents = try SnapshotContents(view)
+        } catch {
+            throw .store(error)
+        }
+        self.hardState = hardState
+        self.settings = settings
+        assertAlways(hardState.commit >= contents.index.rawValue, "the file contains only committed entries")
+    }
+
+    /// Writes the record.
+    ///
+    /// - Parameter stopwatch: Returns nanoseconds since an arbitrary start.
+    func run(
+        disk: any Disk, writer: WALWriter, stopwatch: () -> UInt64
+    ) throws(NodeError) -> SnapshotTiming {
+        let record = SnapshotRecord(contents, disk: disk, settings: settings)
+        let start = stopwatch()
+        let snapshot = contents.raftSnapshot
+        let encoded = stopwatch()
+        try record.saveFile(snapshot)
+        let saved = stopwatch()
+        do throws(WALError) {
+            if !Canary.snapshotWithoutState.isChosen { try writer.append(state: hardState, entries: []) }
+        } catch {
+            throw .log(error)
+        }
+        try record.write(to: writer)
+        let recorded = stopwatch()
+        try record.release(writer)
+        return SnapshotTiming(
+            encodingNanoseconds: encoded &- start, fileNanoseconds: saved &- encoded,
+            recordNanoseconds: recorded &- saved, writtenByteCount: writer.writtenByteCount)
+    }
+}
+
+/// Records snapshots in the log, so that older segments can be removed and a start replays few entries.
+final class SnapshotRecords: Component {
+    private let state: NodeState
+    /// Index of the newest snapshot record that is in the log or being written to it.
+    private(set) var lastIndex: LogIndex
+    /// Whether a record is being written.
+    private(set) var isWriting = false
+    /// Index of an entry that requires a snapshot at once (`ApplyOutcome.forcesSnapshot`).
+    var forcedIndex: LogIndex?
+
+    init(_ state: NodeState, lastIndex: LogIndex, forcedIndex: LogIndex?) {
+        self.state = state
+        self.lastIndex = lastIndex
+        self.forcedIndex = forcedIndex
+    }
+
+    var isForced: Bool { forcedIndex != nil }
+
+    /// Handles a record that has been written and synced.
+    func written() {
+        isWriting = false
+        writeIfNeeded()
+    }
+
+    /// Records a snapshot if enough entries were committed to the backend since the last one.
+    ///
+    /// Its index, term, configuration and members are read from the file (ordering rule 11), which is synced before the
+    /// record (rule 6).
+    func writeIfNeeded() {
+        // After the record of a snapshot from the leader, a record with an earlier index would be wrong.
+        guard !isWriting, !state.raft.isInstalling, isNeeded else { return }
+        let store = state.store
+        let isAhead = Canary.snapshotAheadOfStore.isChosen && store.appliedIndex <= state.raft.log.syncedIndex
+        let view = isAhead ? store.view() : store.committedView()
+        defer { store.release(view) }
+        do throws(NodeError) {
+            // Raft's newest state may refer to entries that are not written yet.
+            let hardState = state.log.hardState(committing: isAhead ? store.appliedIndex : store.committedIndex)
+            let job = try SnapshotRecordJob(view: view, hardState: hardState, settings: state.settings)
+            assertAlways(job.index <= state.raft.log.appliedIndex, "the file contains only applied entries")
+            recorded(isAhead ? store.committedIndex : job.index)
+            isWriting = true
+            state.emit(.log(.snapshotRecord(job)))
+        } catch {
+            state.stop(error)
+        }
+    }
+
+    private var isNeeded: Bool {
+        if let forcedIndex, state.store.committedIndex >= forcedIndex { return true }
+        return state.store.committedIndex.rawValue - lastIndex.rawValue >= state.settings.snapshotEntryCount
+    }
+
+    private func recorded(_ index: LogIndex) {
+        lastIndex = index
+        if let forced = forcedIndex, forced <= index { forcedIndex = nil }
+    }
+
+    /// The record of the installed snapshot is in the log.
+    func storeReplaced() { recorded(state.store.committedIndex) }
 }

@@ -1,9 +1,10 @@
 internal import Apply
 package import Auth
 internal import DequeModule
+package import Environment
 package import EtcdMessages
 internal import MVCC
-internal import Primitives
+package import Primitives
 
 /// Authentication, and the requests that contain passwords (etcd v3.6 `server/etcdserver/v3_server.go`).
 ///
@@ -245,4 +246,114 @@ extension EtcdError {
     static let verifyOnlyKey = EtcdError(.unknown, "auth: token signing attempted with verify-only key")
     /// libcrypt cannot hash a password that contains NUL.
     static let passwordNotHashable = EtcdError(.invalidArgument, "etcdserver: the password contains a NUL character")
+}
+
+/// Chooses the form of simple tokens that the other members accept (`SimpleTokens`).
+///
+/// The cluster version does not distinguish patch releases, so a member of a 3.5 cluster requests the versions of the
+/// others.
+final class TokenForms {
+    /// The version of a member, and the start of the connection during which it was reported.
+    private struct Report {
+        var version: EtcdVersion
+        var connectionStart: UInt64
+    }
+
+    private let state: NodeState
+    private let peers: Peers
+    private let peerRequests: PeerRequests
+    private var reports: [MemberID: Report] = [:]
+
+    /// The first release with the current form (etcd pull request 13908).
+    private static let firstCurrentRelease = EtcdVersion(major: 3, minor: 5, patch: 3)
+
+    init(_ state: NodeState, peers: Peers, peerRequests: PeerRequests) {
+        self.state = state
+        self.peers = peers
+        self.peerRequests = peerRequests
+    }
+
+    /// Calls `completion` with true if a member needs the old form. An unreachable member counts with its last known
+    /// version.
+    func choose(completion: @escaping (_ isOld: Bool) -> Void) {
+        let cluster = state.applier.cluster
+        if let version = cluster.version, version >= .etcd36 { return completion(false) }
+        reports = reports.filter { cluster.member($0.key) != nil }
+        // A member changes its version only by a restart, which ends its connection.
+        let unknown = cluster.members.compactMap { member -> (member: ClusterMember, start: UInt64)? in
+            guard let start = peers.connectionStart(of: member.id), reports[member.id]?.connectionStart != start else {
+                return nil
+            }
+            return (member, start)
+        }
+        if unknown.isEmpty { return completion(hasOldMember) }
+        var pendingCount = unknown.count
+        for (member, start) in unknown {
+            peerRequests.send(.version, to: member) { [unowned self] result in
+                if case .success(.version(let server, _)) = result, let version = EtcdVersion(server) {
+                    reports[member.id] = Report(version: version, connectionStart: start)
+                }
+                pendingCount -= 1
+                if pendingCount == 0 { completion(hasOldMember) }
+            }
+        }
+    }
+
+    private var hasOldMember: Bool { reports.values.contains { $0.version < Self.firstCurrentRelease } }
+}
+
+/// The computation of a password hash. It takes tens of milliseconds on purpose.
+package struct PasswordJob: Sendable {
+    enum Operation: Sendable {
+        /// Create the hash of a new password.
+        case hash(cost: Int)
+        /// Compare the password with this hash. If it is correct, create a token.
+        case check(hash: Bytes, NewToken)
+    }
+
+    /// The kind of token to create.
+    enum NewToken: Sendable {
+        case simple
+        case signed(TokenSigner, user: Bytes, authRevision: UInt64, unixSeconds: Int64)
+    }
+
+    /// The result of a job.
+    package enum Outcome: Sendable {
+        /// The hash of a new password; nil if the password cannot be hashed.
+        case hash(Bytes?)
+        /// The password is correct. Contains random letters for a simple token.
+        case correct(tokenPrefix: Bytes)
+        /// The password is correct. Contains the signed token; nil if the key is public.
+        case signed(Bytes?)
+        case incorrect
+    }
+
+    let number: UInt64
+    let password: Bytes
+    let operation: Operation
+
+    /// Number of random letters in a token (etcd v3.6 `server/auth/simple_token.go`).
+    private static let tokenLetterCount = 16
+    private static let letters = Bytes(text: "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ")
+
+    /// Hashes the password, on any thread except that of the loop.
+    ///
+    /// - Parameter entropy: Must be cryptographically secure, except in a simulation.
+    package func run(hasher: some PasswordHasher, entropy: inout some RandomNumberGenerator) -> JobResult {
+        switch operation {
+        case .hash(let cost):
+            let salt = Bytes(bigEndian: entropy.next()) + Bytes(bigEndian: entropy.next())
+            return .passwordHashed(number, .hash(hasher.hash(password, cost: cost, salt: salt)))
+        case .check(let hash, let token):
+            guard hasher.matches(password, hash: hash) else { return .passwordHashed(number, .incorrect) }
+            if case .signed(let signer, let user, let revision, let time) = token {
+                return .passwordHashed(
+                    number, .signed(signer.token(user: user, revision: revision, unixSeconds: time)))
+            }
+            let letters = (0..<Self.tokenLetterCount).map { _ in
+                Self.letters[Int(entropy.next() % UInt64(Self.letters.count))]
+            }
+            return .passwordHashed(number, .correct(tokenPrefix: letters))
+        }
+    }
 }

@@ -1,4 +1,4 @@
-internal import Environment
+package import Environment
 package import EtcdMessages
 package import Primitives
 
@@ -81,4 +81,74 @@ package enum WALAccess: Sendable {
 struct OpenSegment: Sendable {
     let name: SegmentName
     let file: any DiskFile
+}
+
+/// An error while reading or writing the log.
+package enum WALError: Error, Equatable, Sendable, CustomStringConvertible {
+    case disk(DiskError)
+    /// The directory already contains a log.
+    case exists(directory: String)
+    /// No segment in the directory can contain the entries after this index.
+    case notFound(directory: String, index: UInt64)
+    /// Segments are missing or exist twice.
+    case notContiguous(before: String)
+    /// The segment is corrupt. An interrupted write cannot be the cause.
+    case corrupt(segment: String, offset: Int, problem: String)
+    /// The last write was interrupted. The records before `offset` are complete; `WALRepair` removes the rest.
+    case torn(segment: String, offset: Int)
+    /// The log contains no record of the requested snapshot, or one with a different term.
+    case snapshotNotFound(index: UInt64, term: UInt64)
+    /// An earlier write failed, so the state on disk is unknown. The text contains the original error.
+    case stopped(String)
+
+    package var description: String {
+        switch self {
+        case .disk(let error): "log: \(error)"
+        case .exists(let directory): "log: \(directory) already contains a log"
+        case .notFound(let directory, let index): "log: no segment in \(directory) starts at or before entry \(index)"
+        case .notContiguous(let name): "log: the segment before \(name) is missing or duplicated"
+        case .corrupt(let segment, let offset, let problem): "log: \(segment) is corrupt at byte \(offset): \(problem)"
+        case .torn(let segment, let offset): "log: the last write to \(segment) is incomplete from byte \(offset) on"
+        case .snapshotNotFound(let index, let term): "log: no record of the snapshot at entry \(index), term \(term)"
+        case .stopped(let reason): "log: closed after an error: \(reason)"
+        }
+    }
+}
+
+/// Runs disk operations and converts their errors to `WALError`.
+@inline(__always)
+func onDisk<Result>(_ body: () throws(DiskError) -> Result) throws(WALError) -> Result {
+    do throws(DiskError) {
+        return try body()
+    } catch {
+        throw .disk(error)
+    }
+}
+
+/// The name of a segment: its sequence number and the index of the first entry that it may contain.
+///
+///     0000000000000002-00000000000186a1.wal
+///     sequence         first index
+///
+/// (etcd v3.6 `server/storage/wal/util.go`.)
+package struct SegmentName: Equatable, Sendable, CustomStringConvertible {
+    package var sequence: UInt64
+    package var firstIndex: LogIndex
+
+    package init(sequence: UInt64, firstIndex: LogIndex) {
+        self.sequence = sequence
+        self.firstIndex = firstIndex
+    }
+
+    /// Parses a file name. Returns nil if it is not a segment name, or if its sequence number has no successor.
+    package init?(_ name: String) {
+        let bytes = Bytes(text: name)
+        guard bytes.count == 37, bytes[16] == UInt8(ascii: "-"), name.utf8.suffix(4).elementsEqual(".wal".utf8),
+            let sequence = UInt64(fixedHexadecimal: bytes[0..<16]), sequence < UInt64.max,
+            let firstIndex = UInt64(fixedHexadecimal: bytes[17..<33])
+        else { return nil }
+        self.init(sequence: sequence, firstIndex: LogIndex(firstIndex))
+    }
+
+    package var description: String { "\(sequence.fixedHexadecimal)-\(firstIndex.rawValue.fixedHexadecimal).wal" }
 }

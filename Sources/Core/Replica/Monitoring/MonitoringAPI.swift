@@ -1,3 +1,4 @@
+internal import Apply
 package import EtcdMessages
 package import HTTPMessages
 package import Metrics
@@ -163,4 +164,74 @@ package final class MonitoringAPI {
         case .nonLearner: member.isLearner ? "not supported for learner" : nil
         }
     }
+}
+
+/// The core as used by the monitoring API: `Node`, or a replacement in tests. Used only on the thread of the core's
+/// loop.
+package protocol MonitoredMember: AnyObject {
+    var versions: VersionReport { get }
+    /// Types of the active alarms of all members.
+    var activeAlarms: [AlarmType] { get }
+    var hasLeader: Bool { get }
+    /// Whether this member is a learner, which has no vote.
+    var isLearner: Bool { get }
+    /// State of Raft, for `/debug/vars`.
+    var raftStatus: JSONValue { get }
+    /// Performs the cheapest possible read, of the empty key, which cannot exist. It shows whether reads work. The
+    /// result arrives asynchronously with the token.
+    func probe(isSerializable: Bool, _ token: RequestToken)
+}
+
+extension Node: MonitoredMember {
+    package var versions: VersionReport {
+        VersionReport(
+            server: etcdVersion, cluster: applier.cluster.version, storage: applier.cluster.schemaVersion)
+    }
+
+    package var activeAlarms: [AlarmType] { applier.alarms.alarms.map(\.alarm) }
+
+    package var raftStatus: JSONValue { RaftReport.status(raft) }
+
+    package func probe(isSerializable: Bool, _ token: RequestToken) {
+        var request = RangeRequest()
+        request.keysOnly = true
+        request.limit = 1
+        request.serializable = isSerializable
+        reads.range(request, token)
+    }
+}
+
+/// Results of monitoring requests, for the same metrics as in etcd (etcd v3.6
+/// `server/etcdserver/api/etcdhttp/health.go`).
+package struct MonitoringCounts: Sendable {
+    /// Results of a check of `/livez` or `/readyz`.
+    package struct Check: Sendable {
+        package let probe: HealthProbe
+        package let check: HealthCheck
+        package fileprivate(set) var successCount: UInt64 = 0
+        package fileprivate(set) var failureCount: UInt64 = 0
+        package fileprivate(set) var lastSucceeded = false
+    }
+
+    /// Number of successful responses of `/health`. `unhealthyCount` counts the others.
+    package private(set) var healthyCount: UInt64 = 0
+    package private(set) var unhealthyCount: UInt64 = 0
+    /// The checks performed so far, in the order of their first use.
+    package private(set) var checks: [Check] = []
+    /// Number of responses of `/metrics`.
+    package private(set) var scrapeCount: UInt64 = 0
+
+    mutating func recordHealth(isHealthy: Bool) {
+        if isHealthy { healthyCount &+= 1 } else { unhealthyCount &+= 1 }
+    }
+
+    mutating func record(_ check: HealthCheck, of probe: HealthProbe, succeeded: Bool) {
+        let known = checks.firstIndex { $0.check == check && $0.probe == probe }
+        if known == nil { checks.append(Check(probe: probe, check: check)) }
+        let index = known ?? checks.count - 1
+        checks[index].lastSucceeded = succeeded
+        if succeeded { checks[index].successCount &+= 1 } else { checks[index].failureCount &+= 1 }
+    }
+
+    mutating func recordScrape() { scrapeCount &+= 1 }
 }

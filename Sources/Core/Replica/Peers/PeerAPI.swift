@@ -1,7 +1,9 @@
+package import Apply
+internal import Auth
 package import EtcdMessages
 package import HTTPMessages
 package import Node
-internal import PeerProtocol
+package import PeerProtocol
 package import Primitives
 
 /// Handles the peer requests other than Raft messages. Used only on the thread of the core's loop, like the member.
@@ -187,5 +189,142 @@ package final class PeerAPI {
     private static func coreText(_ error: EtcdError) -> String {
         let prefix = "etcdserver: "
         return error.message.hasPrefix(prefix + "mvcc") ? String(error.message.dropFirst(prefix.count)) : error.message
+    }
+}
+
+/// An event of the connections to the other members.
+package enum PeerEvent: Sendable {
+    /// Raft messages. Once they are processed, the shell reports their size to `PeerTransport.processed`, because too
+    /// many unprocessed bytes pause reading.
+    case messages([RaftMessage], byteCount: Int)
+    /// A message to this member was lost or could not be sent.
+    case unreachable(MemberID)
+    case connected(MemberID)
+    case disconnected(MemberID)
+    /// A snapshot was received. The database file at `path` is synced.
+    case snapshotReceived(RaftMessage, path: String)
+    /// A snapshot was sent or has failed.
+    case snapshotSent(RequestToken, MemberID, succeeded: Bool)
+    /// A request to a peer was completed. The first value is its number.
+    case responded(UInt64, Result<PeerResponse, PeerRequestError>)
+    /// A peer sent a request that only the core can handle.
+    case call(HTTPCall)
+    /// A peer reports that this member was removed from the cluster.
+    case removed
+}
+
+/// The core as used by peer requests: `Node`, or a replacement in tests. Used only on the thread of the core's loop.
+/// Methods with a token respond asynchronously.
+package protocol PeerMember: AnyObject {
+    var clusterID: ClusterID { get }
+    var isDowngrading: Bool { get }
+    var clusterMembers: [ClusterMember] { get }
+    var versions: VersionReport { get }
+    func memberList(isLinearizable: Bool, _ token: RequestToken)
+    /// Returns whether the user of a token may change the members. Everybody may while authentication is disabled.
+    func permitsMemberChanges(userToken: Bytes?) -> Bool
+    func promoteMember(_ id: MemberID, userToken: Bytes?, _ token: RequestToken)
+    func hashKV(revision: Int64, _ token: RequestToken)
+    func keepLeaseAliveForPeer(_ id: LeaseID, _ token: RequestToken)
+    func leaseTimeToLiveForPeer(_ request: LeaseTimeToLiveRequest, _ token: RequestToken)
+}
+
+extension Node: PeerMember {
+    package var isDowngrading: Bool { applier.cluster.isDowngradeInProgress }
+
+    package var clusterMembers: [ClusterMember] { applier.cluster.members }
+
+    package func memberList(isLinearizable: Bool, _ token: RequestToken) {
+        reads.memberList(isLinearizable: isLinearizable, token)
+    }
+
+    package func permitsMemberChanges(userToken: Bytes?) -> Bool {
+        (try? check(.memberChange, sender(token: userToken))) != nil
+    }
+
+    package func promoteMember(_ id: MemberID, userToken: Bytes?, _ token: RequestToken) {
+        members.promote(id, userToken: userToken, token)
+    }
+
+    package func hashKV(revision: Int64, _ token: RequestToken) { hashes.hashKV(revision: revision, token) }
+
+    package func keepLeaseAliveForPeer(_ id: LeaseID, _ token: RequestToken) { leases.keepAliveForPeer(id, token) }
+
+    package func leaseTimeToLiveForPeer(_ request: LeaseTimeToLiveRequest, _ token: RequestToken) {
+        leases.timeToLiveForPeer(request, token)
+    }
+}
+
+extension Node {
+    /// The identity that this member presents to the others.
+    package var peerIdentity: PeerIdentity {
+        PeerIdentity(
+            memberID: memberID, clusterID: clusterID, version: etcdVersion,
+            peerURLs: settings.peerURLs.map { Bytes(text: $0) })
+    }
+}
+
+/// The HTTP form of the core's requests to other members (etcd v3.6 `server/lease/leasehttp/http.go`,
+/// `server/etcdserver/{cluster_util,corrupt}.go`). `PeerAPI` is the other side.
+extension PeerRequest.Kind {
+    /// Whether a second delivery of the request has no effect.
+    package var isRepeatable: Bool { if case .promote = self { false } else { true } }
+
+    /// Returns the HTTP request.
+    ///
+    /// - Parameter clusterID: The cluster of the requester.
+    package func httpRequest(clusterID: ClusterID) -> HTTPRequest {
+        switch self {
+        case .version: return HTTPRequest(method: "GET", path: "/version")
+        case .hashKV(let revision):
+            return HTTPRequest(
+                method: "GET", path: "/members/hashkv",
+                fields: [.json, HTTPField(PeerHeader.clusterID, "\(clusterID)")],
+                body: PeerReports.hashRequest(revision: revision))
+        case .renewLease(let id):
+            var renewal = LeaseKeepAliveRequest()
+            renewal.id = id.rawValue
+            return HTTPRequest(method: "POST", path: "/leases", fields: [.protobuf], body: renewal.encoded())
+        case .leaseTimeToLive(let inner):
+            var outer = LeaseInternalRequest()
+            outer.leaseTimeToLiveRequest = inner
+            return HTTPRequest(method: "POST", path: "/leases/internal", fields: [.protobuf], body: outer.encoded())
+        case .promote(let id, let userToken):
+            // If the cluster has users, the leader requires the token (etcd pull request 20792).
+            let fields = userToken.map { [HTTPField("Authorization", $0.text)] } ?? []
+            return HTTPRequest(method: "POST", path: "/members/promote/\(id.rawValue)", fields: fields)
+        }
+    }
+
+    /// Returns the result that a response contains. If the response is invalid, the requester tries the member's next
+    /// URL.
+    package func result(status: Int, body: Bytes) -> Result<PeerResponse, PeerRequestError> {
+        guard status == 200 else {
+            // Go adds a line feed to error texts.
+            let text = body.last == UInt8(ascii: "\n") ? Bytes(body.dropLast()).text : body.text
+            return .failure(.rejected(status: status, text: text))
+        }
+        return response(body).map { .success($0) } ?? .failure(.unreachable("invalid response"))
+    }
+
+    /// Decodes the body of a response with status 200. Returns nil if it is invalid.
+    private func response(_ body: Bytes) -> PeerResponse? {
+        switch self {
+        case .version:
+            guard let versions = VersionReport(body) else { return nil }
+            return .version(server: "\(versions.server)", cluster: versions.cluster?.description ?? "not_decided")
+        case .hashKV: return PeerReports.readHash(body).map { .hashKV($0) }
+        case .renewLease(let id):
+            guard let response = try? LeaseKeepAliveResponse(decoding: body), response.id == id.rawValue else {
+                return nil
+            }
+            return .leaseRenewed(ttlSeconds: response.ttl)
+        case .leaseTimeToLive(let request):
+            guard let response = try? LeaseInternalResponse(decoding: body),
+                let inner = response.leaseTimeToLiveResponse, inner.id == request.id
+            else { return nil }
+            return .leaseTimeToLive(inner)
+        case .promote: return PeerReports.readMembers(body).map { .promoted($0) }
+        }
     }
 }

@@ -1,4 +1,4 @@
-internal import Environment
+package import Environment
 package import Primitives
 
 /// A file in bbolt's format, open for reading and writing.
@@ -268,5 +268,67 @@ package final class BoltFile {
         var accounted = PageRuns()
         accounted.insert(listed)
         guard accounted == walk.unreached else { throw .corrupt("the free list lacks free pages") }
+    }
+}
+
+/// Settings of a file in bbolt's format.
+package struct BoltSettings: Sendable {
+    /// Page size of a new file, in bytes: a power of two from 1 KiB to 16 MiB. An existing file keeps its page size.
+    package var pageSizeByteCount: Int
+    /// Address space reserved for the file, in bytes. The file cannot exceed this size while it is open.
+    package var reservedByteCount: Int
+    /// True if the checksums of all pages are stored in a separate file, and pages are verified when they are first
+    /// read.
+    package var keepsChecksums: Bool
+    /// Number of additional bytes allocated when the file must grow (bbolt `DefaultAllocSize`).
+    package var growthByteCount: Int
+
+    package init(
+        pageSizeByteCount: Int = 4096, reservedByteCount: Int = 1 << 40, keepsChecksums: Bool = true,
+        growthByteCount: Int = 16 << 20
+    ) {
+        self.pageSizeByteCount = pageSizeByteCount
+        self.reservedByteCount = reservedByteCount
+        self.keepsChecksums = keepsChecksums
+        self.growthByteCount = growthByteCount
+    }
+}
+
+/// An error while reading or writing a file in bbolt's format.
+package enum BoltError: Error, Equatable, Sendable, CustomStringConvertible {
+    /// The file violates its format, or a page does not match its checksum. The text describes where.
+    case corrupt(String)
+    /// The file is already open in another process or elsewhere in this process.
+    case locked(path: String)
+    /// The file would exceed the address space reserved for it (`BoltSettings.reservedByteCount`).
+    case tooLarge(reservedByteCount: Int)
+    /// The previous commit is still in progress or has failed. After a failed commit, no further commit is possible.
+    case unfinishedCommit
+    case disk(DiskError)
+
+    package var description: String {
+        switch self {
+        case .corrupt(let problem): "corrupt file: \(problem)"
+        case .locked(let path): "\(path) is in use by another process"
+        case .tooLarge(let byteCount): "the file would exceed the \(byteCount) bytes of address space reserved for it"
+        case .unfinishedCommit: "an earlier commit is still running or has failed"
+        case .disk(let error): error.description
+        }
+    }
+}
+
+extension BoltError {
+    /// Returns the error for a page whose contents do not match its checksum.
+    static func wrongChecksum(ofPage page: UInt64) -> BoltError {
+        .corrupt("page \(page): checksum mismatch")
+    }
+}
+
+/// Runs disk operations and converts their errors to `BoltError`.
+func onDisk<Result>(_ body: () throws(DiskError) -> Result) throws(BoltError) -> Result {
+    do throws(DiskError) {
+        return try body()
+    } catch {
+        throw error.kind == .locked ? .locked(path: error.path) : .disk(error)
     }
 }

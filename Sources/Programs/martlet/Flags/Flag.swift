@@ -1,3 +1,5 @@
+internal import Server
+
 /// A command-line flag. The parser, the environment, the configuration file, the help and the documentation use this
 /// description.
 struct Flag: Sendable {
@@ -92,5 +94,97 @@ struct Flag: Sendable {
         case .gate(let name): "Use --feature-gates=\(name)=true."
         case .forgotten: "No effect."
         }
+    }
+}
+
+/// A command-line error, in the words of Go's `flag` package and etcd.
+enum FlagError: Error, Equatable, CustomStringConvertible {
+    /// The source of a value.
+    enum Source: Equatable {
+        case flag(String)
+        case environment(String)
+        /// A key of the configuration file.
+        case file(String)
+    }
+
+    case notDefined(String)
+    case badSyntax(String)
+    case needsArgument(String)
+    case invalidValue(String, Source, reason: String)
+    case invalidBoolean(String, flag: String)
+    /// An argument that does not belong to a flag.
+    case notAFlag(String)
+    /// A flag is given by both its old and its new name.
+    case bothNames(old: String, new: String)
+    /// `-h` or `--help`, which is not a user error.
+    case help
+
+    var description: String {
+        switch self {
+        case .notDefined(let name): "flag provided but not defined: -\(name)"
+        case .badSyntax(let word): "bad flag syntax: \(word)"
+        case .needsArgument(let name): "flag needs an argument: -\(name)"
+        case .invalidValue(let value, .flag(let name), let reason):
+            "invalid value \(GoText.quoted(value)) for flag -\(name): \(reason)"
+        case .invalidValue(let value, .environment(let variable), let reason):
+            "invalid value \(GoText.quoted(value)) for \(variable): \(reason)"
+        case .invalidValue(_, .file(let key), let reason): "unexpected error setting up \(key): \(reason)"
+        case .invalidBoolean(let value, let flag):
+            "invalid boolean value \(GoText.quoted(value)) for -\(flag): parse error"
+        case .notAFlag(let word): "\(GoText.quoted(word)) is not a valid flag"
+        case .bothNames(let old, let new):
+            "cannot set --\(old) and --\(new) at the same time, please use --\(new) only"
+        case .help: "help requested"
+        }
+    }
+
+    /// True for errors that Go's `flag` package itself reports. It prints the error without changes, followed by the
+    /// usage.
+    var isSyntaxError: Bool {
+        switch self {
+        case .notDefined, .badSyntax, .needsArgument, .invalidBoolean, .invalidValue(_, .flag, _): true
+        default: false
+        }
+    }
+}
+
+/// The output of `--help`.
+enum FlagHelp {
+    static let usage = """
+        Usage:
+
+          martlet [flags]
+            Start an etcd server.
+
+          martlet --version
+            Show the version of etcd that the server presents, and its own.
+
+          martlet -h | --help
+            Show the flags, which are etcd's.
+
+          martlet --config-file
+            Path to the server configuration file. If it is given, other flags and the environment are ignored.
+
+          martlet gateway start
+            Start a TCP proxy in front of a cluster.
+
+
+        """
+
+    /// All flags by group. Deprecated flags are listed by name only.
+    static var flags: String {
+        var text = ""
+        for (group, flags) in FlagTable.byGroup where group != .deprecated {
+            text += "\(group.rawValue):\n"
+            for flag in flags {
+                text += "  --\(flag.name) '\(flag.defaultText)'\n    \(flag.help)\n"
+                if let note = flag.effectNote { text += "    \(note)\n" }
+            }
+            text += "\n"
+        }
+        let old = (FlagTable.byGroup.first { $0.group == .deprecated }?.flags ?? []).map { "--\($0.name)" }
+        return text + "Deprecated:\n  " + old.joined(separator: "\n  ")
+            + "\n\nEach flag is also a variable of the environment, such as ETCD_DATA_DIR for --data-dir.\n"
+            + "The variables of flags that only Martlet has begin with MARTLET_, such as MARTLET_BACKUP_DIR.\n"
     }
 }

@@ -1,5 +1,6 @@
 internal import NIOCore
 internal import NIOPosix
+internal import Platform
 internal import Synchronization
 
 /// A TCP proxy in front of the members of a cluster: it forwards each connection to one of the endpoints, without
@@ -107,5 +108,100 @@ package final class Gateway: Sendable {
     private static func reason(_ error: any Error) -> String {
         let failure = (error as? NIOConnectionError)?.connectionErrors.first?.error ?? error
         return "\(failure)"
+    }
+}
+
+/// Address of a member that the gateway forwards connections to.
+package struct GatewayEndpoint: Hashable, Sendable, CustomStringConvertible {
+    /// A name, or an IPv4 or IPv6 address without brackets.
+    package var host: String
+    package var port: UInt16
+    /// Endpoints with the lowest number are used as long as one of them is active (RFC 2782).
+    package var priority: UInt16
+    /// Share of the connections among endpoints of the same priority.
+    package var weight: UInt16
+
+    package init(host: String, port: UInt16, priority: UInt16 = 0, weight: UInt16 = 0) {
+        self.host = host
+        self.port = port
+        self.priority = priority
+        self.weight = weight
+    }
+
+    package var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
+}
+
+/// Chooses the endpoint for each new connection (etcd v3.6 `server/proxy/tcpproxy/userspace.go`, `pick`).
+///
+/// Endpoints without weights take turns. An endpoint that cannot be reached is inactive until a later attempt succeeds.
+struct EndpointPicker {
+    private let endpoints: [GatewayEndpoint]
+    private var isActive: [Bool]
+    private var turn = 0
+
+    init(_ endpoints: [GatewayEndpoint]) {
+        self.endpoints = endpoints
+        isActive = endpoints.map { _ in true }
+    }
+
+    var inactive: [GatewayEndpoint] { zip(endpoints, isActive).filter { !$1 }.map(\.0) }
+
+    mutating func setActive(_ endpoint: GatewayEndpoint, _ value: Bool) {
+        for index in endpoints.indices where endpoints[index] == endpoint { isActive[index] = value }
+    }
+
+    /// Returns the endpoint for the next connection, nil if all are inactive.
+    mutating func next(using generator: inout some RandomNumberGenerator) -> GatewayEndpoint? {
+        let active = zip(endpoints, isActive).filter { $1 }.map(\.0)
+        guard let priority = active.map(\.priority).min() else { return nil }
+        let candidates = active.filter { $0.priority == priority }
+        let total = candidates.reduce(0) { $0 + Int($1.weight) }
+        let unweighted = candidates.filter { $0.weight == 0 }
+        // If some endpoints have a weight, those without a weight get one percent of the connections.
+        if total > 0, unweighted.isEmpty || Int.random(in: 0..<100, using: &generator) > 0 {
+            var position = Int.random(in: 0..<total, using: &generator)
+            return candidates.first { candidate in
+                position -= Int(candidate.weight)
+                return position < 0
+            }
+        }
+        defer { turn += 1 }
+        return unweighted[turn % unweighted.count]
+    }
+}
+
+extension ClientBootstrap {
+    /// Selects a resolver whose lookups of different names do not wait for each other.
+    func resolvingIndependently(on eventLoop: any EventLoop) -> Self {
+        resolver(HostResolver(eventLoop: eventLoop))
+    }
+}
+
+/// Looks up host names for outgoing connections.
+///
+/// SwiftNIO's resolver has one queue for all names, and keeps the lookups of connections that have timed out. One name
+/// without a response would cut the gateway off from all members.
+private struct HostResolver: Resolver, Sendable {
+    let eventLoop: any EventLoop
+
+    func initiateAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
+        query(host, port, .inet)
+    }
+
+    func initiateAAAAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
+        query(host, port, .inet6)
+    }
+
+    /// The system cannot cancel a lookup.
+    func cancelQueries() {}
+
+    private func query(_ host: String, _ port: Int, _ family: NIOBSDSocket.ProtocolFamily) -> EventLoopFuture<
+        [SocketAddress]
+    > {
+        let promise = eventLoop.makePromise(of: [String].self)
+        NameResolver.lookUp(host) { promise.completeWith($0.mapError { $0 }) }
+        return promise.futureResult.map { addresses in
+            addresses.compactMap { try? SocketAddress(ipAddress: $0, port: port) }.filter { $0.protocol == family }
+        }
     }
 }

@@ -150,3 +150,102 @@ package struct Certificates: Equatable, Sendable {
         }
     }
 }
+
+/// Files and rules for the TLS connections of a server: those of its clients (`--cert-file` and others), or those
+/// between members (`--peer-cert-file` and others), which the server also opens itself. Empty paths are not set.
+package struct CertificateFiles: Hashable, Sendable, CustomStringConvertible {
+    /// The server's certificate, followed by those of intermediate authorities.
+    package var certificate = ""
+    package var key = ""
+    /// The certificate for connections to other members; empty to use `certificate` and `key`.
+    package var clientCertificate = ""
+    package var clientKey = ""
+    /// Authorities of the other side's certificates. As in etcd, clients must present a certificate if the path is set
+    /// (etcd v3.6 `client/pkg/transport/listener.go`, `ServerConfig`).
+    package var authorities = ""
+    package var requiresClientCertificate = false
+    /// Revoked certificates, in PEM or DER format.
+    package var revocations = ""
+    /// Host names and IP addresses of which a certificate must contain at least one; empty for no restriction.
+    package var allowedHosts: [String] = []
+    /// Permitted common names; empty for no restriction.
+    package var allowedCommonNames: [String] = []
+    /// Whether the host names and IP addresses in a client's certificate must include its own address.
+    package var checksClientAddress = false
+    /// A DNS domain for which the certificates of servers can be valid instead of their own name; empty for none.
+    package var discoveryDomain = ""
+    /// Whether connections to servers accept any certificate.
+    package var trustsAllServers = false
+    package var protocols = TLSProtocols()
+    /// The certificate to create if the files do not exist; nil if they must exist.
+    package var selfSigned: SelfSignedCertificate?
+
+    package init() {}
+
+    /// Whether neither a certificate nor a key is configured.
+    package var isEmpty: Bool { certificate.isEmpty && key.isEmpty }
+
+    /// The paths in the format of etcd's log (etcd v3.6 `TLSInfo.String`).
+    package var description: String {
+        "cert = \(certificate), key = \(key), client-cert=\(clientCertificate), client-key=\(clientKey), "
+            + "trusted-ca = \(authorities), client-cert-auth = \(requiresClientCertificate), crl-file = \(revocations)"
+    }
+}
+
+/// The reason why certificates cannot be used. Texts are those of etcd and Go, where etcd reports the error.
+package enum CertificateError: Error, Equatable, Sendable, CustomStringConvertible {
+    /// Only one of certificate and key is configured.
+    case incompletePair(key: String, certificate: String)
+    /// Only one of the two files for connections to other members is configured.
+    case incompleteClientPair(key: String, certificate: String)
+    case unreadable(String)
+    /// A file contains no certificate in PEM format.
+    case noCertificate
+    case malformedCertificate(MalformedCertificate)
+    /// A file contains no key in PEM format.
+    case noKey
+    case malformedKey
+    case mismatch
+    /// A changed file of authorities contains no certificate.
+    case noAuthorities(path: String)
+    /// A changed file of authorities ends within a certificate.
+    case truncated(path: String)
+    /// A changed revocation list is missing or malformed.
+    case unusableRevocations(reason: String)
+
+    package var description: String {
+        switch self {
+        case .incompletePair(let key, let certificate):
+            "KeyFile and CertFile must both be present[key: \(key), cert: \(certificate)]"
+        case .incompleteClientPair(let key, let certificate):
+            "ClientKeyFile and ClientCertFile must both be present or both absent: key: \(key), cert: \(certificate)]"
+        case .unreadable(let reason): reason
+        case .noCertificate: "tls: failed to find any PEM data in certificate input"
+        case .malformedCertificate(let error): "\(error)"
+        case .noKey: "tls: failed to find any PEM data in key input"
+        case .malformedKey: "tls: failed to parse private key"
+        case .mismatch: "tls: private key does not match public key"
+        case .noAuthorities(let path): "\(path) contains no certificate of an authority"
+        case .truncated(let path): "\(path) ends within a certificate"
+        case .unusableRevocations(let reason): reason
+        }
+    }
+}
+
+/// The time for which a certificate is valid, in seconds since 1970.
+package struct CertificateValidity: Equatable, Sendable {
+    package let start: Int64
+    package let end: Int64
+
+    package init(start: Int64, end: Int64) {
+        self.start = start
+        self.end = end
+    }
+
+    private static let warningSeconds: Int64 = 30 * 86_400
+
+    /// Whether the certificate should have been replaced: 30 days before its end, or after 80 % of a shorter time.
+    package func endsSoon(at time: Int64) -> Bool {
+        time >= end - min(Self.warningSeconds, (end - start) / 5)
+    }
+}

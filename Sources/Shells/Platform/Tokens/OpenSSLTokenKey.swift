@@ -155,3 +155,137 @@ private enum EllipticSignature {
         }
     }
 }
+
+/// Owns a key of OpenSSL.
+///
+/// `@unchecked`: OpenSSL permits the use of a key by several threads as long as none of them changes it.
+@safe
+final class KeyHandle: @unchecked Sendable {
+    let pointer: OpaquePointer
+
+    /// Takes ownership of a key; nil if there is none.
+    init?(_ pointer: OpaquePointer?) {
+        guard let pointer = unsafe pointer else { return nil }
+        unsafe self.pointer = pointer
+    }
+
+    deinit {
+        unsafe EVP_PKEY_free(pointer)
+    }
+
+    /// Reads a private key in PEM format.
+    static func privateKey(_ text: Bytes) -> KeyHandle? {
+        unsafe withInput(text) { input in
+            // Without a function, OpenSSL would ask for the password of an encrypted key on the terminal.
+            unsafe KeyHandle(PEM_read_bio_PrivateKey(input, nil, { _, _, _, _ in -1 }, nil))
+        }
+    }
+
+    /// Reads a public key in PEM format, or that of a certificate.
+    static func publicKey(_ text: Bytes) -> KeyHandle? {
+        let key = unsafe withInput(text) { input in unsafe KeyHandle(PEM_read_bio_PUBKEY(input, nil, nil, nil)) }
+        return unsafe key
+            ?? withInput(text) { input in
+                guard let certificate = unsafe PEM_read_bio_X509(input, nil, nil, nil) else { return nil }
+                defer { unsafe X509_free(certificate) }
+                return unsafe KeyHandle(X509_get_pubkey(certificate))
+            }
+    }
+
+    /// Calls `body` with an OpenSSL input that contains the text.
+    private static func withInput(_ text: Bytes, _ body: (OpaquePointer) -> KeyHandle?) -> KeyHandle? {
+        unsafe text.withUnsafeBytes { buffer in
+            guard let input = unsafe BIO_new_mem_buf(buffer.baseAddress, Int32(clamping: buffer.count)) else {
+                return nil
+            }
+            defer {
+                unsafe BIO_free(input)
+                ERR_clear_error()
+            }
+            return unsafe body(input)
+        }
+    }
+}
+
+/// The reason why a key cannot sign tokens, with etcd's text (etcd v3.6 `server/auth/options.go`, golang-jwt v5).
+package enum TokenKeyError: Error, Equatable, Sendable, CustomStringConvertible {
+    case missing
+    case mismatch
+    case notPEM
+    /// The file contains another type of key.
+    case wrongType(TokenAlgorithm, isPrivate: Bool)
+    /// The key does not fit the algorithm's curve or digest. etcd starts, but cannot sign tokens.
+    case invalid
+
+    package var description: String {
+        switch self {
+        case .missing: "auth: missing key data"
+        case .mismatch: "auth: public and private keys don't match"
+        case .notPEM: "invalid key: Key must be a PEM encoded PKCS1 or PKCS8 key"
+        case .wrongType(let algorithm, let isPrivate):
+            "key is not a valid \(Self.name(algorithm)) \(isPrivate ? "private" : "public") key"
+        case .invalid: "key is invalid"
+        }
+    }
+
+    private static func name(_ algorithm: TokenAlgorithm) -> String {
+        switch algorithm.family {
+        case .hmac: "HMAC"
+        case .rsa, .rsaPSS: "RSA"
+        case .ecdsa: "ECDSA"
+        case .ed25519: "Ed25519"
+        }
+    }
+}
+
+/// A signature algorithm of tokens (RFC 7518, RFC 8037). The raw value is its name.
+package enum TokenAlgorithm: String, CaseIterable, Sendable {
+    case hs256 = "HS256"
+    case hs384 = "HS384"
+    case hs512 = "HS512"
+    case rs256 = "RS256"
+    case rs384 = "RS384"
+    case rs512 = "RS512"
+    case ps256 = "PS256"
+    case ps384 = "PS384"
+    case ps512 = "PS512"
+    case es256 = "ES256"
+    case es384 = "ES384"
+    case es512 = "ES512"
+    case edDSA = "EdDSA"
+
+    /// The kind of key and signature.
+    enum Family {
+        case hmac, rsa, rsaPSS, ecdsa, ed25519
+    }
+
+    var family: Family {
+        switch self {
+        case .hs256, .hs384, .hs512: .hmac
+        case .rs256, .rs384, .rs512: .rsa
+        case .ps256, .ps384, .ps512: .rsaPSS
+        case .es256, .es384, .es512: .ecdsa
+        case .edDSA: .ed25519
+        }
+    }
+
+    /// Name of the digest for OpenSSL; nil if the signature contains its own.
+    var digest: String? {
+        switch self {
+        case .hs256, .rs256, .ps256, .es256: "SHA256"
+        case .hs384, .rs384, .ps384, .es384: "SHA384"
+        case .hs512, .rs512, .ps512, .es512: "SHA512"
+        case .edDSA: nil
+        }
+    }
+
+    /// Size of the elliptic curve in bits, which is part of the algorithm; nil for other keys.
+    var curveBitCount: Int32? {
+        switch self {
+        case .es256: 256
+        case .es384: 384
+        case .es512: 521
+        default: nil
+        }
+    }
+}

@@ -1,4 +1,4 @@
-internal import EtcdMessages
+package import EtcdMessages
 internal import Primitives
 
 /// A response that does not match the state.
@@ -122,5 +122,101 @@ struct SearchHash {
     mutating func mix(_ bytes: Bytes) {
         mix(UInt64(bytes.count))
         for byte in bytes { mix(UInt64(byte)) }
+    }
+}
+
+extension RangeRequest {
+    /// Selects the records that a range returns from all records in its interval, which must be ordered by key. They
+    /// are filtered, sorted and limited, in this order (etcd v3.6 `server/etcdserver/txn/range.go`). Records that
+    /// compare equal stay ordered by key. `more` is true if the limit omits records.
+    package func selection(of all: [KeyValue]) -> (records: [KeyValue], more: Bool) {
+        if countOnly { return ([], false) }
+        let isFiltered = max(minModRevision, maxModRevision, minCreateRevision, maxCreateRevision) > 0
+        let isLimitedFirst = sortOrder == .none && !isFiltered && limit > 0
+        let candidates =
+            isLimitedFirst ? all.prefix(Int(clamping: limit)) + all.dropFirst(Int(clamping: limit)).prefix(1) : all[...]
+        var records = candidates.filter { record in
+            (minModRevision == 0 || record.modRevision >= minModRevision)
+                && (maxModRevision == 0 || record.modRevision <= maxModRevision)
+                && (minCreateRevision == 0 || record.createRevision >= minCreateRevision)
+                && (maxCreateRevision == 0 || record.createRevision <= maxCreateRevision)
+        }
+        if sortTarget != .key || sortOrder == .descend {
+            let order = records.indices.sorted { left, right in
+                let result = compare(records[left], records[right])
+                if result == 0 { return left < right }
+                return sortOrder == .descend ? result > 0 : result < 0
+            }
+            records = order.map { records[$0] }
+        }
+        guard limit > 0, records.count > Int(clamping: limit) else { return (records, false) }
+        return (Array(records.prefix(Int(clamping: limit))), true)
+    }
+
+    private func compare(_ left: KeyValue, _ right: KeyValue) -> Int {
+        switch sortTarget {
+        case .key: left.key.compare(right.key)
+        case .version: Self.sign(left.version, right.version)
+        case .create: Self.sign(left.createRevision, right.createRevision)
+        case .mod: Self.sign(left.modRevision, right.modRevision)
+        default: left.value.compare(right.value)
+        }
+    }
+
+    private static func sign(_ left: Int64, _ right: Int64) -> Int { left < right ? -1 : left > right ? 1 : 0 }
+}
+
+/// The highest revision that any client had received at each time. Operations that are called later must not return a
+/// lower one.
+struct RevisionFloors {
+    struct Floor {
+        var revision: Int64
+        /// The operation or watch that received it, for messages.
+        var source: String
+    }
+
+    private struct Step {
+        var time: UInt64
+        var revision: Int64
+        /// Index of the operation; nil for a watch.
+        var operation: Int?
+        var watch = 0
+    }
+
+    private let history: History
+    /// The steps that raise the floor, ordered by time.
+    private var steps: [Step] = []
+
+    init(_ history: History) {
+        self.history = history
+        var all: [Step] = []
+        for (number, operation) in history.operations.enumerated() {
+            guard case .completed(let response, let time) = operation.outcome else { continue }
+            all.append(Step(time: time, revision: response.header?.revision ?? 0, operation: number))
+        }
+        for watch in history.watches {
+            for received in watch.responses {
+                guard let time = received.time else { continue }
+                let last = received.response.events.last?.kv?.modRevision ?? 0
+                let revision = max(last, received.response.header?.revision ?? 0)
+                all.append(Step(time: time, revision: revision, operation: nil, watch: watch.number))
+            }
+        }
+        all.sort { ($0.time, $0.revision) < ($1.time, $1.revision) }
+        for step in all where step.revision > steps.last?.revision ?? history.startRevision { steps.append(step) }
+    }
+
+    /// Returns the highest revision received strictly before a time.
+    func floor(before time: UInt64) -> Floor {
+        var (low, high) = (0, steps.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if steps[middle].time < time { low = middle + 1 } else { high = middle }
+        }
+        guard low > 0 else { return Floor(revision: history.startRevision, source: "the start") }
+        let step = steps[low - 1]
+        return Floor(
+            revision: step.revision,
+            source: step.operation.map { history.operations[$0].text } ?? "watch \(step.watch)")
     }
 }

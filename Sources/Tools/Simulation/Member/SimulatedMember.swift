@@ -11,6 +11,7 @@ internal import RaftStorage
 internal import Replica
 internal import SimulatedPlatform
 internal import Store
+internal import Synchronization
 
 /// A member on a simulated machine. It runs the same `Replica` as the server, in an environment whose work the
 /// simulation executes step by step.
@@ -398,4 +399,64 @@ extension SimulatedMember: ReplicaEnvironment {
     // The simulated network determines the connections from the members that are running.
     func connect(to peers: [Peer], removed: [MemberID]) {}
     func report(_ event: NodeEvent) {}
+}
+
+extension SimulatedMember {
+    /// The queues of a member.
+    enum Actor: Int, CaseIterable {
+        case log, store, reader, installer, passwords
+        /// The clients read the large messages that the transport holds.
+        case clients
+    }
+
+    /// Messages, snapshots and requests for other members.
+    struct Outgoing {
+        var messages: [RaftMessage] = []
+        var snapshots: [(to: MemberID, message: RaftMessage, snapshot: StoreSnapshot, token: RequestToken)] = []
+        var requests: [PeerRequest] = []
+    }
+
+    /// A lease revocation that the member itself proposed.
+    struct Revocation {
+        var id: LeaseID
+        var index: UInt64
+        var term: UInt64
+    }
+}
+
+/// Results for a node, which can be added on any thread.
+final class JobResults: Sendable {
+    private let results = Mutex<[JobResult]>([])
+
+    func add(_ result: JobResult) { results.withLock { $0.append(result) } }
+
+    /// Passes all results to the member. Returns false if there were none.
+    func deliver(to replica: Replica) -> Bool {
+        let taken = results.withLock { exchange(&$0, with: []) }
+        for result in taken { replica.handle(.completed(result)) }
+        return !taken.isEmpty
+    }
+}
+
+/// Responses to other members or operators. `HTTPCall` requires that they can be added on any thread.
+final class HTTPResponses: Sendable {
+    private let responses = Mutex<[(number: UInt64, response: HTTPResponse)]>([])
+
+    func add(_ number: UInt64, _ response: HTTPResponse) {
+        responses.withLock { $0.append((number, response)) }
+    }
+
+    /// Removes and returns the response with this number.
+    func take(_ number: UInt64) -> HTTPResponse? {
+        responses.withLock { responses in
+            responses.firstIndex { $0.number == number }.map { responses.remove(at: $0).response }
+        }
+    }
+
+    func takeAll() -> [(number: UInt64, response: HTTPResponse)] {
+        responses.withLock { responses in
+            defer { responses = [] }
+            return responses
+        }
+    }
 }

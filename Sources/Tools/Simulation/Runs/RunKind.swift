@@ -55,3 +55,92 @@ package enum RunKind: String, CaseIterable, Codable, Sendable {
         return settings.values
     }
 }
+
+/// The result of a run of any kind.
+package struct RunOutcome: Equatable, Codable, Sendable {
+    /// Hash of all events. Runs with equal seeds and settings have equal hashes.
+    package var traceHash: UInt64
+    /// Duration of the run in virtual time, in nanoseconds.
+    package var virtualNanoseconds: UInt64
+    /// Virtual time with sufficient activity, in nanoseconds: at least 20 client operations per second and one fault
+    /// per minute.
+    package var countedNanoseconds: UInt64
+    /// Number of client requests.
+    package var operationCount: Int
+    /// Number of faults of each kind, by name.
+    package var faultCounts: [String: Int]
+    /// Other counts, by name in the plural: `elections`, `snapshots sent`.
+    package var counts: [String: Int]
+
+    /// Minimum numbers of client operations per virtual second and of faults per virtual minute. Time with less
+    /// activity is not counted, because it tests too little.
+    package static let leastOperationsASecond: UInt64 = 20
+    package static let leastFaultsAMinute: UInt64 = 1
+
+    /// - Parameters:
+    ///   - busyNanoseconds: Duration of the phase with client requests and faults; nil for the whole run.
+    ///   - leastNanoseconds: Minimum duration of this phase. The time of shorter runs is not counted.
+    package init(
+        traceHash: UInt64, virtualNanoseconds: UInt64, busyNanoseconds: UInt64? = nil, leastNanoseconds: UInt64,
+        operationCount: Int, faultCounts: [String: Int], counts: [String: Int]
+    ) {
+        self.traceHash = traceHash
+        self.virtualNanoseconds = virtualNanoseconds
+        self.operationCount = operationCount
+        self.faultCounts = faultCounts
+        self.counts = counts
+        let busy = busyNanoseconds ?? virtualNanoseconds
+        let faultCount = faultCounts.values.reduce(0, +)
+        let counts =
+            busy >= leastNanoseconds
+            && UInt64(operationCount) >= busy / 1_000_000_000 * Self.leastOperationsASecond
+            && UInt64(faultCount) >= busy / 60_000_000_000 * Self.leastFaultsAMinute
+        countedNanoseconds = counts ? busy : 0
+    }
+}
+
+/// Named settings that replace those drawn from a seed, for example `members=3,requests=40`.
+package struct Overrides: Equatable, Sendable, CustomStringConvertible {
+    /// The overrides in the order in which they were specified. Each name occurs once.
+    package private(set) var values: [(name: String, value: Int)] = []
+
+    package init() {}
+
+    /// Parses text of the form `name=number,name=number`. An empty text contains no overrides. Returns nil if the text
+    /// has another form.
+    package init?(_ text: String) {
+        for part in text.split(separator: ",", omittingEmptySubsequences: false) where !text.isEmpty {
+            let sides = part.split(separator: "=", omittingEmptySubsequences: false)
+            guard sides.count == 2, !sides[0].isEmpty, let value = Int(sides[1]) else { return nil }
+            self[String(sides[0])] = value
+        }
+    }
+
+    /// The value of an override. Assigning nil removes it.
+    package subscript(name: String) -> Int? {
+        get { values.first { $0.name == name }?.value }
+        set {
+            let index = values.firstIndex { $0.name == name }
+            switch (index, newValue) {
+            case (let index?, let value?): values[index].value = value
+            case (let index?, nil): values.remove(at: index)
+            case (nil, let value?): values.append((name, value))
+            case (nil, nil): break
+            }
+        }
+    }
+
+    package var isEmpty: Bool { values.isEmpty }
+
+    package var description: String { values.map { "\($0.name)=\($0.value)" }.joined(separator: ",") }
+
+    package static func == (left: Self, right: Self) -> Bool { left.description == right.description }
+}
+
+/// An override of an unknown setting.
+package struct OverrideError: Error, Equatable, CustomStringConvertible {
+    package let name: String
+    let known: [String]
+
+    package var description: String { "no setting \(name); there are \(known.joined(separator: " "))" }
+}

@@ -1,4 +1,45 @@
+internal import CChecksums
 internal import COpenSSL
+
+/// An incremental CRC-32C (Castagnoli). As in etcd's files, a checksum can be continued from a previous value.
+package struct CRC32C: Equatable, Sendable {
+    /// The checksum of all bytes so far; 0 if there were none.
+    package private(set) var value: UInt32
+
+    /// Creates a checksum that continues from `value`.
+    package init(continuing value: UInt32 = 0) {
+        self.value = value
+    }
+
+    package mutating func update(_ bytes: UnsafeRawBufferPointer) {
+        value = unsafe martlet_crc32c(value, bytes.baseAddress, bytes.count)
+    }
+
+    package mutating func update(_ bytes: Bytes) {
+        unsafe bytes.withUnsafeBytes { unsafe update($0) }
+    }
+
+    /// Returns the checksum of a byte string.
+    package static func checksum(_ bytes: Bytes) -> UInt32 {
+        var crc = CRC32C()
+        crc.update(bytes)
+        return crc.value
+    }
+}
+
+/// The 64-bit FNV-1a hash, used as checksum in bbolt's meta pages.
+package enum FNV1a {
+    private static let offsetBasis: UInt64 = 14_695_981_039_346_656_037
+    private static let prime: UInt64 = 1_099_511_628_211
+
+    package static func hash64(_ bytes: UnsafeRawBufferPointer) -> UInt64 {
+        var hash = offsetBasis
+        for index in 0..<bytes.count {
+            hash = unsafe (hash ^ UInt64(bytes[index])) &* prime
+        }
+        return hash
+    }
+}
 
 /// SHA-1 (FIPS 180-4). etcd derives the IDs of members and clusters from it. Not used for security.
 package enum SHA1 {
