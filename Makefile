@@ -10,7 +10,7 @@ HOURS ?= 1
 FIRST ?= $(shell date +%s)0000
 KINDS ?= cluster,member,raft,overload
 
-.PHONY: run release deb test unit unit-build simulator simulation compatibility docs-test check fix fuzz sanitizers sim soak bench fresh oracles clean dependencies test-dependencies
+.PHONY: run quick nightly coverage release deb test unit unit-build simulator simulation compatibility docs-test check fix fuzz sanitizers sim soak soak-cluster soak-faults bench fresh oracles clean dependencies test-dependencies
 
 run: dependencies ## start one member on 127.0.0.1:2379 with its data in ./default.etcd
 	$(BUILD) martlet
@@ -27,6 +27,16 @@ test: test-dependencies
 	$(MAKE) --jobs check oracles simulator release unit-build
 	$(MAKE) --jobs=1 unit
 	$(MAKE) --jobs compatibility simulation SIMULATION=--idle
+	@echo "all tests passed; $$(cat .build/skipped.txt)"
+
+quick: dependencies ## run the checks, the unit tests of the core and 20 seeds; installs nothing that `make run` does not need
+	Scripts/quick
+
+nightly: ## run the fuzzers, the sanitizers, the soak tests and new seeds, one after another; continues after a failure
+	$(MAKE) --jobs=1 --keep-going fuzz sanitizers soak soak-cluster soak-faults sim
+
+coverage: dependencies ## report the lines of the core that no seed and no unit test executes
+	Scripts/coverage
 
 check: test-dependencies
 	Scripts/check
@@ -65,6 +75,12 @@ SECONDS_OF_SOAK ?= 600
 SOAK ?= --seconds $(SECONDS_OF_SOAK)
 soak: release simulator oracles ## run a load like that of Kubernetes for ten minutes; SOAK="clusters 10" tests clusters instead
 	Scripts/soak $(SOAK)
+
+soak-cluster: release simulator oracles
+	Scripts/soak --members 3 --seconds $(SECONDS_OF_SOAK)
+
+soak-faults: release simulator oracles
+	Scripts/soak clusters
 
 sanitizers: oracles ## run the tests of the network edge under ThreadSanitizer and AddressSanitizer
 	Scripts/test-sanitizers thread

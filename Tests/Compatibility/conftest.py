@@ -1,10 +1,23 @@
 """Fixtures of the external tests. `support/lanes.py` runs each file in its own process."""
+import collections
+import os
+
 import pytest
 
 from support import checks
-from support.servers import ETCD, Server
+from support.servers import ETCD, RELEASES, ROOT, Server
 
 pytest_plugins = ["support.lanes"]
+
+
+def pytest_terminal_summary(terminalreporter, config):
+    """Writes the skipped tests with their reasons for the last line of `make test`."""
+    if config.getoption("reports"):
+        return
+    reasons = collections.Counter(report.longrepr[2].removeprefix("Skipped: ") for report in terminalreporter.stats.get("skipped", []))
+    details = "".join(f"; {count} because {reason}" for reason, count in sorted(reasons.items()))
+    with open(os.path.join(ROOT, ".build", "skipped.txt"), "w", encoding="utf-8") as file:
+        file.write(f"compared with etcd {', '.join(RELEASES)}; {reasons.total()} skipped{details}\n")
 
 
 @pytest.fixture(autouse=True)
