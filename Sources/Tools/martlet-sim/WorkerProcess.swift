@@ -84,9 +84,10 @@ final class WorkerProcess {
         return isSignal ? "by signal \(status)" : "with status \(status)"
     }
 
-    /// Kills the child, even during a run.
+    /// Ends the child. It is killed during a run, and otherwise exits normally, which saves its coverage counters.
     func stop() {
-        if let process, process.isRunning { kill(process.processIdentifier, SIGKILL) }
+        if request != nil, let process, process.isRunning { kill(process.processIdentifier, SIGKILL) }
+        try? input.fileHandleForWriting.close()
         process?.waitUntilExit()
         forget()
     }
