@@ -55,7 +55,7 @@ def test_written_file():
             revision = client.call("KV/Put", key=b"last", value=b"1")["header"]["revision"]
             client.call("KV/Compact", revision=revision - 100, physical=True)
         exit_code = server.stop()
-        check("the server stops after SIGTERM", exit_code in (0, -15), f"exit code {exit_code}: {server.log_tail(300)}")
+        check("the server exits with 0 after SIGTERM", exit_code == 0, f"exit code {exit_code}: {server.log_tail(300)}")
         check_file("db after 3,000 writes, a compaction and a stop", server.path("snap", "db"))
 
 

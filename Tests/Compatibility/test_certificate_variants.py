@@ -17,14 +17,16 @@ from support.variants.probes import TLS12, TLS13, Dialer
 from support.variants.x509 import Chain, alternative_names, chain, common_name, extended_key_usage
 
 RECORD, RECORDED_RELEASE = pathlib.Path(GOLDEN, "3.6.14", "certificate-verdicts.txt"), "3.6.14"
-PROGRAMS = {"Martlet": SERVER} | {release: etcd_program(release) for release in (RECORDED_RELEASE, "3.7.1") if release in RELEASES}
+VERIFYING_RELEASES = (RECORDED_RELEASE, "3.7.1")
+PROGRAMS = {"Martlet": SERVER} | {release: etcd_program(release) for release in VERIFYING_RELEASES if release in RELEASES}
 
 # Verdicts of Martlet that differ on purpose, by section and variant. Each has a row in docs/differences.md.
 DIFFERENCES = {
     "chains (client | peer | server)": {"leaf with the key P-224": "rejected | rejected | rejected"},
     "files": {"revocation list in PEM": "accepted | rejected", "revocation list of version 1": "accepted | rejected"}}
 
-each_program = pytest.mark.parametrize("program", PROGRAMS)
+each_program = pytest.mark.parametrize("program", ["Martlet", *(
+    pytest.param(release, marks=pytest.mark.skipif(release not in RELEASES, reason=f"etcd {release} is missing")) for release in VERIFYING_RELEASES)])
 
 
 @pytest.fixture(scope="module", autouse=True)

@@ -275,7 +275,7 @@ def test_responses_of_a_cluster(release: str) -> None:
         for where, a, b in found:
             check(f"{case}: {where}", False, f"etcd {release} has {a}, {other} {b}")
     check(f"all {len(theirs)} responses of the clusters are equal, except for {sum(allowed.used.values())} listed differences", not errors, f"{errors} differ")
-    unused = allowed.unused()
-    check(f"each of {len(allowed.lines)} listed differences occurs", not unused or other != "martlet" or ONLY, unused)
+    if other == "martlet" and not ONLY:
+        allowed.check_all_used()
     rejected = sum(code != 0 for code, _, _ in theirs.values())
     note(f"{rejected} responses are errors; {time.time() - began:.0f} s")

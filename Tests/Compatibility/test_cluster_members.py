@@ -103,19 +103,40 @@ def stops(member: Member, seconds: float = 15) -> bool:
 
 def test_leadership_transfer(cluster: Cluster) -> None:
     load = Load(cluster, f"{SEED}/moves", callers=4, watchers=1).start()
+    stuck = []
     for member in list(cluster.members) * 2:
         load.advance(30)
         cluster.move_leader(member)
-        load.advance(30)
-    check("leadership moves to each member in turn", True)
+        if not load.advance(30):
+            stuck.append(member.name)
+    check("writes continue while the leadership moves to each member in turn", not stuck, f"not with {stuck}: {load.problems}")
     leader, follower = cluster.leader(), cluster.followers()[0]
     endpoints = ",".join(member.endpoint for member in cluster.members)
     code, out, problem = run(ETCDCTLS["3.5"], "--endpoints", endpoints, "move-leader", f"{follower.id:x}")
     check("etcdctl move-leader", code == 0 and f"transferred from {leader.id:x} to {follower.id:x}" in out and cluster.leader() is follower, out + problem)
+    leader = cluster.leader()
     leader.stop()
-    check("a stopped leader transfers the leadership", load.advance(30) and load.longest_gap() < 3, f"{load.longest_gap():.1f} s, {load.problems}")
+    check("writes continue when the leader is stopped", load.advance(30) and load.longest_gap() < 3, f"{load.longest_gap():.1f} s, {load.problems}")
     leader.start()
     load.finish("leadership transfer", 200)
+
+
+def test_transfers_need_no_election_timeout() -> None:
+    """The election timeout is long, so that an ordinary election cannot replace a transfer."""
+    election_seconds = 5
+    with Cluster(kinds(3), Settings(election=election_seconds * 1000)) as cluster:
+        first = cluster.leader()
+        for target in [*cluster.followers(), first]:
+            cluster.settle()
+            with cluster.leader().client() as client:
+                error = client.rejection("Maintenance/MoveLeader", targetID=target.id)
+            check("one call of MoveLeader transfers the leadership", not error and cluster.leader() is target, f"to {target.name}: {error}")
+        cluster.settle()
+        leader, followers, began = cluster.leader(), cluster.followers(), time.monotonic()
+        leader.process.terminate()
+        cluster.leader(among=followers)
+        seconds = time.monotonic() - began
+        check("a stopped leader transfers the leadership", seconds < election_seconds - 1, f"a new leader after {seconds:.1f} s")
 
 
 def test_leases_at_followers(cluster: Cluster) -> None:

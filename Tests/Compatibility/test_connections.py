@@ -87,15 +87,16 @@ def watches_until_the_deadline(name: str, server: Server) -> None:
     """The stock alert rule treats `DeadlineExceeded` as an error. etcd 3.6.14 usually counts such a watch as Canceled; 3.5.1 counts some as Unknown."""
     request, count = encode("etcdserverpb.WatchRequest", {"create_request": {"key": b"k"}}), 20
     with server.client() as client:
+        client.call("KV/Range", key=b"k")  # a watch that expires before the client has connected is not counted
         calls = [client.channel.stream_stream(WATCH)(iter([request]), timeout=0.3 + number / 100) for number in range(count)]
         for call in calls:
             try:
                 list(call)
             except grpc.RpcError:
                 pass
-    time.sleep(0.2)
+    wait_until(lambda: handled(server, "Watch", "Canceled") >= count, 10)
     cancelled, late = (handled(server, "Watch", code) for code in ("Canceled", "DeadlineExceeded"))
-    check(f"{name}: most watches that end by their deadline count as Canceled", cancelled > count // 2, f"{cancelled} Canceled, {late} DeadlineExceeded")
+    check(f"{name}: all watches that end by their deadline count as Canceled", cancelled == count, f"{cancelled} Canceled, {late} DeadlineExceeded")
 
 
 def test_dead_clients(name: str, server: Server) -> None:

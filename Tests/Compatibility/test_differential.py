@@ -124,8 +124,8 @@ def report_results(comparison: Comparison, arguments: argparse.Namespace, second
     if arguments.chapter is None and arguments.requests >= FULL and not arguments.cases:
         check(f"each of {len(names)} cases occurs at least {LEAST} times (fewest: '{fewest}', {comparison.occurred[fewest]})", not rare,
               "".join(f"\n       {name}: {seen} times, and {other} times with another outcome" for name, (seen, other) in rare.items()))
-        unused = comparison.allowed.unused()
-        check(f"each of {len(comparison.allowed.lines)} listed differences occurs", not unused or arguments.itself, f"unused: {unused}")
+        if not arguments.itself:
+            comparison.allowed.check_all_used()
     else:
         note(f"{len(names) - len(rare)} of {len(names)} cases occur at least {LEAST} times")
     for name in sorted(CASES) if arguments.verbose else []:

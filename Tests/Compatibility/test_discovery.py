@@ -2,7 +2,6 @@
 import contextlib
 import os
 import tempfile
-import time
 
 from support.certificates import Authority, credentials
 from support.checks import check
@@ -114,9 +113,10 @@ def test_discovery_service():
         waiting = member("m5", "five")
         size("five", b"5")
         waiting.launch()
-        time.sleep(1)
+        assert wait_until(lambda: keys.call("KV/Range", key=b"/_etcd/registry/five/members/", range_end=b"/_etcd/registry/five/members0").get("kvs")), waiting.log_tail()
         waiting.process.terminate()
-        check("a member that waits for others can be stopped", waiting.process.wait(5) is not None, waiting.log_tail())
+        code = waiting.process.wait(5)
+        check("a member that waits for others exits with 0 after SIGTERM", code == 0, f"exit code {code}: {waiting.log_tail()}")
         for server in three:
             server.stop()
 

@@ -54,12 +54,14 @@ def outcome(binary, arguments, variables, folder, port, seconds=20):
     out = os.path.join(folder, "out")
     with open(out, "wb") as file:
         process = subprocess.Popen([binary, *arguments], stdout=file, stderr=file, cwd=folder, env={**environment(), **variables})
-    wait_until(lambda: process.poll() is not None or is_serving(port), seconds)
+    is_decided = wait_until(lambda: process.poll() is not None or is_serving(port), seconds)
     code = process.poll()
     process.kill()
     process.wait()
     with open(out, encoding="utf-8", errors="replace") as file:
         text = file.read()
+    if not is_decided:
+        raise RuntimeError(f"{binary} {arguments} neither exits nor serves within {seconds} s: {text[-1500:]}")
     return code, "" if code is None else startup_error(text), USAGE in text
 
 
@@ -123,7 +125,7 @@ INVALID = [
 
 # Patterns for errors whose text differs from etcd's on purpose. The exit code is equal.
 DIFFERENT_TEXTS = {
-    "--enable-log-rotation": r"", "--discovery": r"multiple discovery or bootstrap flags are set", "--discovery-srv": r"multiple discovery",
+    "--discovery": r"multiple discovery or bootstrap flags are set", "--discovery-srv": r"multiple discovery",
     "=5x": r"error parsing CompactionRetention: time: ", "default=http://127.0.0.1:1": r"missing from --initial-advertise-peer-urls",
 }
 
@@ -139,28 +141,29 @@ VALID = [
 ]
 
 
-def compare(name, lines, usage, extra=()):
+def compare(name, lines, exit_code, usage, extra=()):
+    """Runs both servers with each command line. `exit_code` is None if they must serve."""
     different = []
     for arguments in lines:
         (code, text, used), (ours, our_text, our_used) = both([*arguments, *extra])
         pattern = next((expected for word, expected in DIFFERENT_TEXTS.items() if word in " ".join(arguments)), None)
         is_equal = text == our_text if pattern is None else re.search(pattern, our_text)
-        if code != ours or used != our_used or used != usage or not is_equal:
+        if code != ours or code != exit_code or used != our_used or used != usage or not is_equal:
             different.append(f"{arguments}: etcd {code} {text!r}, Martlet {ours} {our_text!r}")
     check(f"{len(lines) - len(different)} of {len(lines)} {name}", not different, "\n       ".join(different[:10]))
 
 
 def test_malformed_command_lines():
-    compare("malformed command lines have the same exit code, error and usage", MALFORMED, True)
+    compare("malformed command lines have the same exit code, error and usage", MALFORMED, 2, True)
 
 
 def test_invalid_command_lines():
     """An unknown log level makes etcd panic with code 2. Martlet rejects it with 1."""
-    compare("invalid command lines have the same exit code and error", INVALID, False)
+    compare("invalid command lines have the same exit code and error", INVALID, 1, False)
 
 
 def test_valid_command_lines():
-    compare("command lines start both servers", VALID, False, URLS)
+    compare("command lines start both servers", VALID, None, False, URLS)
 
 
 def test_variables_and_files():
@@ -184,7 +187,7 @@ def test_variables_and_files():
     for variables, files, arguments in cases:
         (code, text, _), (ours, our_text, _) = both(arguments, variables, files)
         found, our_found = kind.match(text), kind.match(our_text)
-        is_equal = text == our_text or (found and our_found and found[1] == our_found[1]) or "initial-cluster-state: foo" in files.values()
+        is_equal = text == our_text or (found and our_found and found[1] == our_found[1])
         if code != ours or code != 1 or not is_equal:
             different.append(f"{variables} {files} {arguments}: etcd {code} {text!r}, Martlet {ours} {our_text!r}")
     check(f"{len(cases) - len(different)} of {len(cases)} variables and files are rejected with etcd's error", not different, "\n       ".join(different[:10]))

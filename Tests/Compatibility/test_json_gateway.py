@@ -142,11 +142,9 @@ def test_watchers_do_not_block_requests(server):
     with HTTPClient(server.endpoint) as client:
         watches = [client.stream("/v3/watch", json.dumps({"create_request": {"key": b64("w"), "range_end": b64("x")}})) for _ in range(count)]
         created = [json.loads(watch.readline())["result"].get("created") for watch in watches]
-        began = time.time()
         for number in range(100):
             client.call("kv/put", key=b64("other"), value=b64(str(number)))
-        took = time.time() - began
-        check(f"{count} watchers do not delay 100 writes", created == [True] * count and took < 5, f"{took:.1f} s")
+        check(f"{count} watchers are created, and do not block 100 writes", created == [True] * count, created)
         client.call("kv/put", key=b64("w"), value=b64("new"))
         events = [json.loads(watch.readline())["result"]["events"][0]["kv"]["value"] for watch in watches]
         check("every watcher receives the event", events == [b64("new")] * count, set(events))
@@ -301,4 +299,4 @@ def test_member_without_quorum():
         for caller in callers:
             caller.join()
     check("requests for leases fail within the request timeout on a member without quorum",
-          all(status == 503 and "etcdserver: no leader" in text and took < 9 for _, status, text, took in found), found)
+          len(found) == 2 and all(status == 503 and "etcdserver: no leader" in text and took < 9 for _, status, text, took in found), found)

@@ -45,12 +45,10 @@ class User(threading.Thread):
             self.revoked.append((lease, self.leases.pop(lease)))
 
 
-def exists(client, key):
-    return int(client.call("KV/Range", key=key, count_only=True).get("count", 0)) == 1
-
-
 def verify(client, users, ready, errors):
     """Checks that acknowledged leases exist with their full time since `ready`, and that revoked ones do not."""
+    # One range reads all keys, so that the check ends before the first lease expires.
+    existing = {kv["key"] for kv in client.call("KV/Range", key=b"\0", range_end=b"\0", keys_only=True).get("kvs", [])}
     for user in users:
         for lease, keys in user.leases.items():
             response = client.call("Lease/LeaseTimeToLive", ID=lease, keys=True)
@@ -60,11 +58,11 @@ def verify(client, users, ready, errors):
                 errors.append(f"lease {lease} has {response.get('TTL', 0)} of {response.get('grantedTTL')} s")
             if missing := set(keys) - set(response.get("keys", [])):
                 errors.append(f"lease {lease} lacks {sorted(missing)}")
-            errors += [f"{key} of lease {lease} does not exist" for key in keys if not exists(client, key)]
+            errors += [f"{key} of lease {lease} does not exist" for key in keys if key not in existing]
         for lease, keys in user.revoked:
             if client.call("Lease/LeaseTimeToLive", ID=lease).get("TTL") != -1:
                 errors.append(f"lease {lease} was revoked, but exists")
-            errors += [f"{key} of revoked lease {lease} exists" for key in keys if exists(client, key)]
+            errors += [f"{key} of revoked lease {lease} exists" for key in keys if key in existing]
 
 
 def test_leases_after_kills():
@@ -83,8 +81,7 @@ def test_leases_after_kills():
             with server.client() as client:
                 granted += sum(len(user.leases) for user in users)
                 revoked += sum(len(user.revoked) for user in users)
-                # Only as many as can be checked before the first lease expires.
-                verify(client, users[:2], ready, errors)
+                verify(client, users, ready, errors)
                 checked = time.monotonic() - ready
                 time.sleep(max(0, ready + EXPIRED_SECONDS - time.monotonic()))
                 left = client.call("Lease/LeaseLeases").get("leases", [])

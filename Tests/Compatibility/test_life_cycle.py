@@ -181,7 +181,7 @@ def test_shutdown_under_load():
         trial = Trial(server, "stops")
         for _ in range(5):
             trial.round(AnyMoment(), lambda ended: codes.append(ended.stop()))
-    check("the server stops without a crash after SIGTERM under load", all(code in (0, -15) for code in codes), codes)
+    check("the server exits with 0 after SIGTERM under load", codes == [0] * 5, codes)
     check("all acknowledged writes exist after each restart", not trial.errors, "; ".join(trial.errors[:3]))
     check("a watch received each acknowledged write once and in order", not trial.follower.errors, "; ".join(trial.follower.errors[:3]))
 

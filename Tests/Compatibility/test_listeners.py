@@ -414,10 +414,10 @@ def test_shutdown_with_peer_tls(tmp_path: Path) -> None:
     with Cluster(["martlet"] * 3, Settings(scheme="https", flags=flags), Hosts(["127.0.0.1"] * 3)) as cluster:
         def check_shutdown(name: str, member: Member) -> None:
             start = time.monotonic()
-            member.stop()
+            code = member.stop()
             seconds = time.monotonic() - start
             note(f"{name} stops in {seconds:.2f} s")
-            check(f"SIGTERM stops {name} within 3 s", seconds < 3, f"{seconds:.1f} s")
+            check(f"SIGTERM stops {name} within 3 s, with exit code 0", seconds < 3 and code == 0, f"{seconds:.1f} s, exit code {code}")
 
         stopped, unresponsive = cluster.followers()
         unresponsive.pause()

@@ -339,10 +339,10 @@ def check_alert_series(real, ours):
     check("series about peers do not exist without peers, as in etcd", not peers, peers)
 
 
-def failed_streams(server, client):
-    """Returns a scrape after streams of both kinds have failed. This takes several attempts, because etcd counts some of them as canceled by their clients."""
+def failed_streams(server, client, attempts):
+    """Returns a scrape after streams of both kinds have failed. etcd needs several attempts, because it counts some of them as canceled by their clients."""
     found = scrape(server)
-    for _ in range(50):
+    for _ in range(attempts):
         for method, message in (("Watch/Watch", b"\x0a\x7f"), ("Lease/LeaseKeepAlive", b"\xff")):
             client.stream(f"/etcdserverpb.{method}", [message])
         found = scrape(server)
@@ -366,7 +366,7 @@ def test_comparison_with_etcd():
         after = scrape(etcd), scrape(martlet)
         for stream in streams:
             stream.close()
-        failures = failed_streams(etcd, first), failed_streams(martlet, second)
+        failures = failed_streams(etcd, first, attempts=50), failed_streams(martlet, second, attempts=1)
     check_stream_failures(*failures)
     check_families(after[0], after[1])
     check_values((before[0], after[0]), (before[1], after[1]))

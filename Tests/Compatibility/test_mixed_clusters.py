@@ -68,6 +68,7 @@ def leases(combination: str, cluster: Cluster) -> None:
 
 def alarms(combination: str, cluster: Cluster) -> None:
     """Activates and deactivates an alarm at each member. All members must then reject and accept writes."""
+    errors = []
     for member, client in each(cluster.members):
         client.call("Maintenance/Alarm", action=1, memberID=member.id, alarm=NOSPACE)
         time.sleep(0.3)
@@ -77,9 +78,9 @@ def alarms(combination: str, cluster: Cluster) -> None:
             rejected.append(its.unary("/etcdserverpb.KV/Put", b"\x0a\x01a")[1])
         client.call("Maintenance/Alarm", action=2, memberID=member.id, alarm=NOSPACE)
         if seen != [[{"memberID": member.id, "alarm": NOSPACE}]] * len(seen) or set(rejected) != {"etcdserver: mvcc: database space exceeded"}:
-            check(f"{combination}: an alarm of {member.name}", False, f"{seen} {rejected}")
-    cluster.call("KV/Put", key=b"a")
-    check(f"{combination}: alarms block writes at all members until they are deactivated", True)
+            errors.append(f"during an alarm of {member.name}: {seen} {rejected}")
+        errors += [f"after an alarm of {member.name}, at {other.name}: {error}" for other, its in each(cluster.members) if (error := its.rejection("KV/Put", key=b"a"))]
+    check(f"{combination}: alarms block writes at all members until they are deactivated", not errors, "; ".join(errors))
 
 
 @pytest.mark.parametrize("leading, stopped", [("M", "E"), ("E", "M")])

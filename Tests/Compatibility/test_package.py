@@ -81,7 +81,7 @@ def test_new_machine():
 
 @pytest.mark.namespaces()
 @pytest.mark.usefixtures("machine")
-def test_replaces_etcd_server():
+def test_replaces_etcd_server(subtests):
     install("etcd-server")
     endpoint = f"127.0.0.1:{free_port()}"
     data, etcdctl = os.path.join(MACHINE, "var/lib/etcd/default"), [ETCDCTLS["3.5"], "--endpoints", endpoint, "--command-timeout=1s"]
@@ -97,9 +97,11 @@ def test_replaces_etcd_server():
     with service() as process:
         is_served = wait_until(lambda: run(*etcdctl, "get", "--print-value-only", "k")[1] == "v\n", 20, 0.2)
         check("the service has the settings and the data of etcd", is_served and process.poll() is None, process.poll())
-    if shutil.which("systemd-analyze"):
+    with subtests.test("systemd-analyze finds no errors in the unit"):
+        if not shutil.which("systemd-analyze"):
+            pytest.skip("systemd-analyze is not installed")
         _, out, error = run("systemd-analyze", "verify", f"--root={MACHINE}", "etcd.service")
-        check("systemd-analyze finds no errors in the unit", not re.search(r"etcd\.service:\d+:", out + error), out + error)  # the machine has no other units
+        assert not re.search(r"etcd\.service:\d+:", out + error), out + error  # the machine has no other units
 
     install("etcd-server")
     inside("apt-get purge -q -y martlet")

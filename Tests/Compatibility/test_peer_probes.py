@@ -127,16 +127,23 @@ def probes(peer):
     yield "a message for another member", "POST", "/raft", to_another, headers()
 
 
-# Expected differences by the name of the probe.
+# Hashes have the field hash_revision since 3.5.5. Its value by the name of the probe; None is the current revision.
+HASH_REVISIONS = {'hash of {"revision":0}': None, 'hash of {"revision":2}': 2, "hash of {}": None, "hash of null": None, 'hash of {"Revision":2,"other":[]}': 2}
+
+ERROR_FIELDS = {"content-type": "text/plain; charset=utf-8", "x-content-type-options": "nosniff"}
+
+# The reason for a difference and Martlet's response, by the name of the probe.
 DIFFERENT = {
-    "hash of {\"revision\":0}": "hash_revision exists since 3.5.5",
-    "hash of {\"revision\":2}": "hash_revision exists since 3.5.5",
-    "hash of {}": "hash_revision exists since 3.5.5",
-    "hash of null": "hash_revision exists since 3.5.5",
-    "hash of {\"Revision\":2,\"other\":[]}": "hash_revision exists since 3.5.5",
-    "hash for another cluster": "the requester's cluster is checked since 3.5.5",
-    "a message for another member": "etcd 3.5.1 accepts a message for another member, 3.6 rejects it",
+    "hash for another cluster": ("the requester's cluster is checked since 3.5.5", (412, ERROR_FIELDS, "cluster ID mismatch\n")),
+    "a message for another member": ("etcd 3.5.1 accepts a message for another member, 3.6 rejects it",
+                                     (500, {**ERROR_FIELDS, "x-etcd-cluster-id": True}, "error processing raft message\n")),
 }
+
+
+def with_hash_revision(response, revision):
+    """Returns a response of etcd 3.5.1 with the field that later versions append."""
+    status, fields, text = response
+    return status, fields, f'{text[:-1]},"hash_revision":{revision or json.loads(text)["header"]["revision"]}}}'
 
 
 def responses(binary):
@@ -165,8 +172,11 @@ def test_peer_probes():
     for name, response in theirs.items():
         if response[0] == 301:  # the status of redirections in etcd 3.6.14
             response = (307, response[1], response[2].replace("Moved Permanently", "Temporary Redirect"))
-        if name in DIFFERENT:
-            check(f"{name}: {DIFFERENT[name]}", ours[name] != response, response)
+        if name in HASH_REVISIONS:
+            check(f"{name}: hash_revision exists since 3.5.5", ours[name] == with_hash_revision(response, HASH_REVISIONS[name]), (response, ours[name]))
+        elif name in DIFFERENT:
+            reason, expected = DIFFERENT[name]
+            check(f"{name}: {reason}", ours[name] == expected != response, (response, ours[name]))
         else:
             check(name, ours[name] == response, f"\n       etcd {response}\n       Martlet {ours[name]}")
     check("the member lists are equal", our_listing[0] == their_listing[0], (our_listing[0], their_listing[0]))

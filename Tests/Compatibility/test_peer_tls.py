@@ -183,7 +183,9 @@ def test_rotation(files):  # pylint: disable=redefined-outer-name
 def test_generated_certificates():
     """Members accept the generated certificates of all others."""
     with Cluster(["martlet", "martlet", "etcd"], Settings(scheme="https", flags=["--peer-auto-tls", "--peer-client-cert-auth", "--peer-cert-allowed-cn=a"])) as cluster:
-        for member in list(cluster.members):
-            cluster.move_leader(member)
-            cluster.call("KV/Put", key=b"k")
-        check("members communicate with --peer-auto-tls", cluster.settle() > 0)
+        errors = []
+        for leader in list(cluster.members):
+            cluster.move_leader(leader)
+            cluster.settle()  # a proposal that is forwarded to the former leader can be dropped
+            errors += [f"at {member.name}, while {leader.name} led: {error}" for member, client in each(cluster.members) if (error := client.rejection("KV/Put", key=b"k"))]
+        check("each member accepts a put with --peer-auto-tls, with each leader", not errors, "; ".join(errors))

@@ -110,7 +110,7 @@ def test_permission_table(release, files):
                  if expected[case] != got[case] and not allowed.allows(case, ("status", expected[case], got[case]))]
     check(f"{len(expected)} requests have the result of etcd {release}, except for {sum(allowed.used.values())} listed differences", not different,
           "\n".join(different))
-    check("each listed difference occurs", not allowed.unused(), allowed.unused())
+    allowed.check_all_used()
 
 
 def test_clients_of_the_gateway(files):

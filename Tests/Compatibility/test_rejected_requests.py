@@ -66,7 +66,7 @@ def test_invalid_requests(servers) -> None:
         note(text)
     check(f"{count} invalid requests ({rejected} rejected) have the code and text of etcd {release}, except for {sum(allowed.used.values())} listed differences", not errors, f"{len(errors)} differ")
     check(f"other clients are served after each of {count} invalid requests", not unserved, f"not after {unserved}")
-    check(f"each of {len(allowed.lines)} listed differences occurs", not allowed.unused(), allowed.unused())
+    allowed.check_all_used()
     check("the real etcd is running", etcd.alive(), etcd.log_tail())
 
 

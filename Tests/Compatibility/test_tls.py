@@ -102,7 +102,7 @@ def test_restrictions(name, files):  # pylint: disable=redefined-outer-name
     flags = files.flags("--trusted-ca-file", authority.certificate, "--client-cert-allowed-hostname=other.test")
     with contextlib.closing(Server(binary, flags, credentials=credentials(authority.certificate, *valid))) as server:
         server.launch()
-        wait_until(lambda: any("serving client traffic" in record["msg"] for record in log_records(server.log)))
+        assert wait_until(lambda: any("serving client traffic" in record["msg"] for record in log_records(server.log))), server.log_tail()
         results = programs(server, authority.certificate, *valid)
         check(f"{name}: clients with another host name are rejected", not any(results.values()), results)
 
@@ -114,7 +114,7 @@ def test_a_revocation_list_that_appears_later(name, files, tmp_path):  # pylint:
     flags = files.flags("--trusted-ca-file", authority.certificate, "--client-crl-file", str(path))
     with contextlib.closing(Server(ETCD if name == "etcd" else SERVER, flags, credentials=credentials(authority.certificate, *valid))) as server:
         server.launch()
-        wait_until(lambda: any("serving client traffic" in record["msg"] for record in log_records(server.log)))
+        assert wait_until(lambda: any("serving client traffic" in record["msg"] for record in log_records(server.log))), server.log_tail()
         missing = programs(server, authority.certificate, *valid)
         path.touch()
         empty = programs(server, authority.certificate, *valid)

@@ -148,7 +148,10 @@ def test_other_tokens(keys):  # pylint: disable=redefined-outer-name
         check("a token of 100 kB is accepted", len(tokens["long"]) > 100_000 and outcome(ours, tokens["long"]) == (0, ""), outcome(ours, tokens["long"]))
         check(f"{len(tokens)} other tokens have the same result as with etcd 3.5.1", not different, "\n       ".join(different))
         with open(server.log, encoding="utf-8") as log:
-            check("the log contains no token", not any(token.split(".")[-1] in log.read() for token in tokens.values() if len(token) > 100))
+            text = log.read()
+        # Short parts, such as an empty signature, occur in any log.
+        logged = [name for name, token in tokens.items() if any(len(part) > 8 and part in text for part in token.split("."))]
+        check("the log contains no token", not logged, logged)
 
 
 def start_errors(binary, option):

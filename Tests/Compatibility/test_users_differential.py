@@ -58,7 +58,7 @@ def run(words):
           f"{len(found)} differ:\n       " + "\n       ".join(found[:5]))
     check("many requests are allowed, and many are rejected", min(outcomes.values()) > LEAST_SHARE * total, outcomes)
     if arguments.requests >= 6000:
-        check("each listed difference occurs", not allowed.unused(), allowed.unused())
+        allowed.check_all_used()
     note(f"{outcomes[True]} of {total} requests succeeded")
 
 

@@ -59,30 +59,33 @@ import Testing
         for connection in connections { #expect(connection.readToEnd() != nil) }
     }
 
-    /// Opens 10,000 streams, resets each at once, and returns the duration of the slowest of 20 calls on another
-    /// connection.
-    private func slowestCallDuringFlood(_ server: TestServer, _ client: GRPCClientChannel) -> Duration {
-        let path = TestMethod.echo.path
-        let flood = RawConnection(port: server.port)
-        flood.write(Frames.preface + Frames.settings)
-        for start in stride(from: 1, to: 20_000, by: 1000) as StrideTo<UInt32> {
-            let calls = stride(from: start, to: start + 1000, by: 2).map { stream in
-                Frames.headers(path: path, stream: stream)
-                    + Frames.frame(type: 3, flags: 0, stream: stream, [0, 0, 0, 8])
-            }
-            flood.write(Bytes(calls.joined()))
-        }
-        let durations = (0..<20).map { _ in
-            ContinuousClock().measure { #expect(client.call(path, message: [1]) == .success([1])) }
-        }
-        return durations.max() ?? .zero
-    }
-
-    /// Without turns, one of the calls waits for all streams of the flood. Other tests may delay the calls as well.
+    /// Without turns, the server would take all calls of the flood first, because they have arrived first.
     @Test func aFloodDoesNotDelayOtherConnections() throws {
-        try withServer { server, client in
-            let isFair = (0..<3).contains { _ in slowestCallDuringFlood(server, client) < .milliseconds(500) }
-            #expect(isFair)
+        func call(_ stream: UInt32) -> Bytes {
+            Frames.headers(path: TestMethod.hold.path, stream: stream)
+                + Frames.frame(type: 0, flags: 1, stream: stream, [0, 0, 0, 0, 0])
+        }
+        try withServer { server, _ in
+            let (flood, other) = (RawConnection(port: server.port), RawConnection(port: server.port))
+            for (number, connection) in [other, flood].enumerated() {
+                connection.write(Frames.preface + Frames.settings + call(1))
+                try #require(server.wait { $0.held.count == number + 1 })
+            }
+            let isPaused = Mutexed<Bool?>(nil)
+            server.run { _, _ in
+                isPaused.update { $0 = true }
+                while isPaused.value == true { usleep(1000) }
+            }
+            try #require(server.wait { _ in isPaused.value == true })
+            flood.write(Bytes((1...500).map { call(2 * UInt32($0) + 1) }.joined()))
+            other.write(call(3))
+            isPaused.update { $0 = false }
+            try #require(server.wait { $0.held.count == 503 })
+            let position = Mutexed<Int?>(nil)
+            server.perform { [held = server.seen.value.held] server, _ in
+                position.update { $0 = held.lastIndex { server.peer($0) == server.peer(held[0]) } }
+            }
+            withExtendedLifetime((flood, other)) { #expect((2..<250).contains(position.value ?? 0)) }
         }
     }
 

@@ -90,7 +90,7 @@ import Testing
             let exchange = try exchange(server, 1)
             let chunk = Bytes(repeating: UInt8(ascii: "x"), count: 8 << 20)
             exchange.send { .chunk(chunk, fields: []) }
-            #expect(client.isSilent(forMilliseconds: 0) || server.events.value.isEmpty)
+            #expect(!client.isSilent(forMilliseconds: 10_000) && server.events.value.isEmpty)
             #expect(client.read(until: "x\r\n".utf8) != nil)
             #expect(wait { server.events.value == [.accepted] })
         }

@@ -76,7 +76,7 @@ def difference(recorded, got, loose=()):
             continue
         if "message" in one and "message" in other and same_text(one["message"], other["message"]):
             del one["message"], other["message"]
-        if "TTL" in one and "TTL" in other and abs(int(one["TTL"]) - int(other["TTL"])) <= 2:
+        if "grantedTTL" in one and "TTL" in one and "TTL" in other and abs(int(one["TTL"]) - int(other["TTL"])) <= 2:
             del one["TTL"], other["TTL"]
         if "lease_id" in loose:
             one.pop("ID", None), other.pop("ID", None)

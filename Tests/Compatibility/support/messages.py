@@ -211,13 +211,19 @@ def same_text(recorded, got):
     return got.startswith(match[0]) if match[0].startswith("grpc") and match.start() == 0 else bool(got)
 
 
+def has_close_remaining_time(one, other, slack):
+    """Returns whether two messages report almost the same remaining time of a lease, which depends on the speed of the run. Only LeaseTimeToLiveResponse
+    has grantedTTL; in other messages, TTL is the granted time."""
+    if not all("grantedTTL" in message and "TTL" in message for message in (one, other)):
+        return False
+    return abs(one["TTL"] - other["TTL"]) <= slack and (one["TTL"] < 0) == (other["TTL"] < 0)
+
+
 def difference(recorded, got, path=""):
     """Describes the first difference between two values. Empty if they are equal."""
-    if path.split(".")[-1] == "TTL" and isinstance(recorded, int) and isinstance(got, int):
-        # The remaining time of a lease depends on the speed of the run.
-        return "" if abs(recorded - got) <= TIME_TO_LIVE_SLACK and (recorded < 0) == (got < 0) else f"{path}: recorded {recorded}, got {got}"
     if isinstance(recorded, dict) and isinstance(got, dict):
-        pairs = [(f"{path}.{key}".lstrip("."), recorded.get(key), got.get(key)) for key in dict.fromkeys([*recorded, *got])]
+        pairs = [(f"{path}.{key}".lstrip("."), recorded.get(key), got.get(key)) for key in dict.fromkeys([*recorded, *got])
+                 if key != "TTL" or not has_close_remaining_time(recorded, got, TIME_TO_LIVE_SLACK)]
     elif isinstance(recorded, list) and isinstance(got, list) and len(recorded) == len(got):
         pairs = [(f"{path}[{index}]", *pair) for index, pair in enumerate(zip(recorded, got))]
     else:

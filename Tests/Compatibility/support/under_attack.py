@@ -93,4 +93,6 @@ def under_attack(binary: str, name: str, is_secure: bool, files: Files, seconds:
                     end = time.monotonic() + AFTERWARDS
                 time.sleep(max(0.0, INTERVAL - (time.monotonic() - began)))
             summary = attacker.communicate()[0].strip()
+        if attacker.returncode or not summary:
+            raise RuntimeError(f"the attack '{name}' did not complete: exit code {attacker.returncode}, summary {summary!r}")
         return Outcome(slowest, memory, server.alive() and not errors, ", ".join([summary, *errors]), large_regions(server) if server.alive() else "")

@@ -1,12 +1,13 @@
 """Compares responses, and reads the lists of allowed differences.
 
-Fields that differ between two runs of the same server are not compared (support/messages.py). Times to live may differ by two seconds plus the difference
-of the servers' speed. IDs assigned by a server are compared by their names in the plan."""
+Fields that differ between two runs of the same server are not compared (support/messages.py). The remaining time of a lease may differ by two seconds plus
+the difference of the servers' speed. IDs assigned by a server are compared by their names in the plan."""
 import os
 import re
 from typing import Dict, List, NamedTuple, Tuple
 
-from support.messages import SCHEMA, comparable, decode, same_text
+from support.checks import check
+from support.messages import SCHEMA, comparable, decode, has_close_remaining_time, same_text
 from support.servers import OLDEST, is_since
 from traffic.cases import Response, Step
 from traffic.runner import REPEAT_SECONDS, Raw
@@ -79,12 +80,11 @@ def differences(step: Step, expected: Response, actual: Response, slack: float =
 def walk(a: object, b: object, where: str, slack: float):
     if isinstance(a, dict) and isinstance(b, dict):
         for key in dict.fromkeys([*a, *b]):
-            yield from walk(a.get(key), b.get(key), f"{where}.{key}".lstrip("."), slack)
+            if key != "TTL" or not has_close_remaining_time(a, b, slack):
+                yield from walk(a.get(key), b.get(key), f"{where}.{key}".lstrip("."), slack)
     elif isinstance(a, list) and isinstance(b, list) and len(a) == len(b):
         for index, (one, other) in enumerate(zip(a, b)):
             yield from walk(one, other, f"{where}[{index}]", slack)
-    elif isinstance(a, int) and isinstance(b, int) and where.endswith("TTL") and abs(a - b) <= slack and (a < 0) == (b < 0):
-        return
     elif a != b:
         yield where or "response", brief(a), brief(b)
 
@@ -137,6 +137,9 @@ class Allowed:
                 return True
         return False
 
-    def unused(self) -> List[AllowedDifference]:
-        """Returns the lines that were not used. Only the oldest release runs all cases, and only its version never changes."""
-        return [line for line in self.lines if not self.used[line] and self.release == OLDEST and not line.reason.startswith("rarely:")]
+    def check_all_used(self) -> None:
+        """Checks that each line was used, for the oldest release only. Only that release runs all cases, and only its version never changes."""
+        required = [line for line in self.lines if not line.reason.startswith("rarely:")]
+        if self.release == OLDEST and required:
+            unused = [line for line in required if not self.used[line]]
+            check(f"each of {len(required)} listed differences occurs", not unused, f"unused: {unused}")
