@@ -233,6 +233,17 @@ import Testing
         #expect(failure?.contains(text) == true)
     }
 
+    @Test func invalidIDsAndOtherSpellingsOfTheNameAreRejected() {
+        for id in [MemberID.none, MemberID(2)] {
+            var cluster = running()
+            cluster.members?.members[0].id = id
+            #expect(
+                failure(member(Self.three, isExisting: true), cluster)?.hasPrefix("cannot fetch cluster info") == true)
+        }
+        let composed = member("e\u{301}" + Self.three.dropFirst(), name: "\u{e9}", isExisting: true)
+        #expect(failure(composed, running())?.hasPrefix("couldn't find local name") == true)
+    }
+
     @Test func duringADowngradeOnlyMembersOfTheOlderVersionCanJoin() {
         var member = member(Self.three, isExisting: true)
         #expect(failure(member, running(isDowngradeEnabled: true))?.contains("being downgraded") == true)

@@ -69,7 +69,8 @@ package struct InitialCluster: Equatable, CustomStringConvertible {
 extension InitialCluster {
     /// Checks that the cluster contains a member.
     package func checkContains(_ name: String) throws(BootstrapError) {
-        guard urls(of: name) == nil else { return }
+        // Swift regards different spellings of a character as equal, unlike Go.
+        guard !members.contains(where: { $0.name.utf8.elementsEqual(name.utf8) }) else { return }
         throw BootstrapError("couldn't find local name \(GoText.quoted(name)) in the initial cluster configuration")
     }
 

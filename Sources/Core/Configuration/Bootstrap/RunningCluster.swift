@@ -44,7 +44,9 @@ struct RunningCluster {
     private func members(at urls: [String], isExpected: Bool) -> (id: ClusterID, members: [ClusterMember])? {
         first(urls, "/members", isExpected: isExpected) { response in
             guard let text = response.fields.value(of: PeerHeader.clusterID), let id = UInt64(text, radix: 16),
-                let members = PeerReports.readMembers(response.body)
+                let members = PeerReports.readMembers(response.body),
+                // No cluster has a member without an ID, or two members with the same one.
+                Set(members.map(\.id)).subtracting([.none]).count == members.count
             else { return nil }
             return (ClusterID(id), members)
         }
