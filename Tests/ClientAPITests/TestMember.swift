@@ -283,6 +283,7 @@ extension TestMember: ReplicaEnvironment {
     func run(_ job: BackupJob) { Issue.record("backups are off") }
     func run(_ job: PasswordJob) { passwordJobs.append(job) }
     func run(_ job: InstallJob) { results.append(job.run(disk: disk)) }
+    func serveProbes() {}
     func replicaIsReady() { isReady = true }
     func drainClients() {}
     func replicaStopped(_ error: NodeError?) { Issue.record("the member stopped: \(String(describing: error))") }

@@ -90,6 +90,7 @@ def test_memory_of_websockets(kind: str) -> None:
     """Each long message is followed by the start of a frame."""
     message = b'{"create_request":{"key":"aw=="}}'.ljust(2_000_000 if kind == "messages" else 0)
     cookie = "a" * 60_000 if kind == "header fields" else ""
+    upgrades = 0
     with PlainServer(WITH_LITTLE_MEMORY) as server, contextlib.ExitStack() as stack:
         for _ in range(150 if kind == "messages" else 3500):
             connection = stack.enter_context(socket.create_connection(("127.0.0.1", int(server.endpoint.split(":")[1])), PATIENCE))
@@ -98,7 +99,9 @@ def test_memory_of_websockets(kind: str) -> None:
             if b" 101 " in connection.recv(4096):
                 connection.sendall(b"\x81\xff" + struct.pack(">QI", len(message), 0) + message + b"\x81\xfe\x00")
                 assert b"created" in connection.recv(4096)
+                upgrades += 1
         megabytes = server.memory("RssAnon") >> 20
+        check(f"{kind}: at least 100 connections are upgraded", upgrades >= 100, upgrades)
         check(f"{kind} of WebSocket connections need at most 160 MB of 512", megabytes <= 160, f"{megabytes} MB")
 
 
@@ -115,7 +118,7 @@ def test_new_responses_do_not_replace_those_being_read(tmp_path: Path) -> None:
             assert client.wait(lambda: streams[-1].blocks), client
         assert client.ping()
         states = [(stream.status, stream.is_closed) for stream in streams]
-        check("four responses of 28 MB fit into a quarter of 512 MiB, and further ones are refused", states == [(200, False)] * 4 + [(503, False)] * 3, states)
+        check("four responses of 28 MB fit into a quarter of 512 MiB, and further ones are refused", states == [(200, False)] * 4 + [(429, False)] * 3, states)
 
 
 @pytest.mark.parametrize(("address_count", "stream_count"), [(1, 200), (12, 13)])

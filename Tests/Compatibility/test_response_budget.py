@@ -7,12 +7,13 @@ import time
 import urllib.error
 import urllib.request
 
+import grpc
 import pytest
 
 from support.attacks import REQUEST, START, call
 from support.capacity import WITH_LITTLE_MEMORY
 from support.http2 import headers, message
-from support.messages import encode
+from support.messages import decode, encode
 from support.servers import Server, wait_until
 
 MB = 1 << 20
@@ -119,3 +120,43 @@ def test_unread_responses_share_a_quarter_of_the_memory(path, request_type, requ
             assert client.call("KV/Range", key=b"k000000")["count"] == 1
             time.sleep(0.1)
         assert wait_until(lambda: not client.rejection("KV/Range", key=b"k000000", range_end=b"k000100"), 60)
+
+
+def unread_watch(server, **fields):
+    return unread(server, "/etcdserverpb.Watch/Watch", "etcdserverpb.WatchRequest", {"create_request": {**ALL_KEYS, **fields}})
+
+
+def test_fragments_are_charged():
+    with filled(100_000, WITH_LITTLE_MEMORY) as (server, client, growth), contextlib.ExitStack() as stack:
+        revision = client.call("KV/DeleteRange", **ALL_KEYS)["header"]["revision"]
+        for _ in range(80):
+            stack.enter_context(unread_watch(server, prev_kv=True, fragment=True, start_revision=revision))
+        assert wait_until(lambda: server.metric(USED) > 100 * MB or growth() > 240)
+        time.sleep(1)
+        assert growth() < 240
+
+
+def test_a_revision_that_exceeds_the_budget_ends_only_the_watches_that_need_its_records():
+    with filled(MB, WITH_LITTLE_MEMORY) as (_, client, _), contextlib.ExitStack() as stack:
+        for number in range(8, 200):
+            client.call("KV/Put", key=b"k%06d" % number, value=bytes(MB))
+        watch = client.channel.stream_stream("/etcdserverpb.Watch/Watch")
+        watches = [watch(iter([encode("etcdserverpb.WatchRequest", {"create_request": {**ALL_KEYS, "prev_kv": has_records}})]), timeout=60)
+                   for has_records in (True, False)]
+        for stream in watches:
+            stack.callback(stream.cancel)
+            next(stream)
+        client.call("KV/DeleteRange", **ALL_KEYS)
+        with pytest.raises(grpc.RpcError, match="response is too large"):
+            next(watches[0])
+        assert len(decode("etcdserverpb.WatchResponse", next(watches[1]))["events"]) == 200
+
+
+def test_watchers_share_the_charge_of_an_event():
+    with filled(MB, WITH_LITTLE_MEMORY) as (server, client, _), contextlib.ExitStack() as stack:
+        for _ in range(200):
+            stack.enter_context(unread_watch(server))
+        assert wait_until(lambda: server.metric("etcd_debugging_mvcc_watcher_total") == 200)
+        client.call("KV/Put", key=b"k", value=bytes(MB))
+        assert wait_until(lambda: server.metric("etcd_debugging_mvcc_events_total") == 200, 4)
+        assert server.metric(USED) < 3 * MB

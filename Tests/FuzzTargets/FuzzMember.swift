@@ -41,7 +41,7 @@ final class FuzzMember: ReplicaEnvironment {
                 node: opened.node,
                 transports: Transports(grpc: transport, certificates: transport, gateway: gateway.transport),
                 settings: services, post: { [results] in results.put($0) }))
-        replica.start()
+        replica.start(in: self)
     }
 
     func close() {
@@ -86,6 +86,7 @@ final class FuzzMember: ReplicaEnvironment {
 
     func connect(to peers: [Peer], removed: [MemberID]) {}
     func report(_ event: NodeEvent) {}
+    func serveProbes() {}
     func replicaIsReady() { isReady = true }
     func drainClients() { replica.handle(.clientsDrained) }
 

@@ -175,12 +175,23 @@ import Testing
         let (member, _) = try memberWithUnreadLists()
         let (responses, first, second) = (member.node.responses, member.token(), member.token())
         #expect(responses.admitMessage(on: first))
-        let charge = responses.chargeMessage(byteCount: 3000, on: first)
+        let charge = responses.chargeMessage(Bytes(repeating: 0, count: 3000), on: first)
         #expect(!responses.admitMessage(on: second))
         member.pump()
         #expect(member.readyStreams.isEmpty)
         member.complete(.charge(charge, .released))
         #expect(member.readyStreams == [second] && responses.admitMessage(on: second))
+    }
+
+    @Test func aMessageThatStreamsShareIsChargedUntilTheLastOneReleasesIt() throws {
+        let member = try member()
+        let (responses, message) = (member.node.responses, Bytes(repeating: 0, count: 3000))
+        let charges = (0..<3).map { _ in responses.chargeMessage(message, on: member.token()) }
+        for charge in charges {
+            #expect(responses.usedByteCount == 3000)
+            member.complete(.charge(charge, .released))
+        }
+        #expect(responses.usedByteCount == 0)
     }
 
     @Test func aResponseThatExceedsTheBudgetOnItsOwnIsRejected() throws {

@@ -35,7 +35,7 @@ import Testing
                 node: opened.node, transports: Transports(grpc: transport), settings: EtcdServicesSettings()
             ) { _ in Issue.record("no response is large") }
             replica = Replica(node: opened.node, services: services)
-            replica.start()
+            replica.start(in: self)
         }
 
         func run(_ job: LogJob) { results.append(job.run(disk: disk, writer: writer)) }
@@ -55,6 +55,7 @@ import Testing
         func send(_ request: PeerRequest) {}
         func connect(to peers: [Peer], removed: [MemberID]) {}
         func report(_ event: NodeEvent) {}
+        func serveProbes() {}
         func replicaIsReady() { isReady = true }
         func drainClients() { drainCount += 1 }
         func replicaStopped(_ error: NodeError?) { stops.append(error) }

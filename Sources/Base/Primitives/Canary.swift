@@ -167,6 +167,13 @@
     /// A front end's transport never resumes a stream that was paused.
     case frontEndsStayPaused
 
+    // MARK: Calls and probes
+
+    /// A stream that the member ends keeps a message that waits for its token, which later runs as a unary call.
+    case earlyMessagesOutliveCalls
+    /// Probes are served only once the member is ready, so a supervisor kills a member without a quorum.
+    case probesWaitForQuorum
+
     // MARK: Bootstrap
 
     /// An initial member that has lost its data founds the cluster again, and so forgets its votes and entries.

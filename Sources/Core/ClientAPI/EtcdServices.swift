@@ -230,7 +230,9 @@ package final class EtcdServices: CallHandler {
     /// - Parameter outcome: The revision of the response, or the error.
     private func release(_ call: CallID, _ outcome: Result<Int64, EtcdError>) {
         leaders.remove(call)
-        earlyMessages.remove(call)
+        if !Canary.earlyMessagesOutliveCalls.isChosen || outcome == .failure(.callCanceled) {
+            earlyMessages.remove(call)
+        }
         stream(call)?.ended(call)
         locks.cancel(RequestToken(call))
         if case .failure = outcome { node.cancel(RequestToken(call)) }
@@ -373,7 +375,6 @@ package final class EtcdServices: CallHandler {
     /// Sends the next message of a stream, if there is one and the transport accepts it.
     private func send(on call: CallID) {
         guard let stream = stream(call), transports[call].canSend(call) else { return }
-        if stream.waitsForBudget, !node.responses.admitMessage(on: RequestToken(call)) { return }
         switch stream.sendNext(call) {
         case .open: updateReads(call, stream)
         case .complete: finish(call)

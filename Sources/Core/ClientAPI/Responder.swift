@@ -44,6 +44,9 @@ final class Responder {
             to: call, prefix: prefix.span.bytes, body: largeBody(response.body, response.charge))
     }
 
+    /// Returns whether a stream may build a message now. Otherwise it becomes ready again when there is memory.
+    func admitMessage(on call: CallID) -> Bool { node.responses.admitMessage(on: RequestToken(call)) }
+
     /// Sends a message with a header on a stream.
     func send(_ call: CallID, revision: Int64, body: Bytes) {
         send(call, prefix: headerBytes(revision: revision), body: body)
@@ -55,7 +58,7 @@ final class Responder {
         guard node.responses.isLarge(byteCount: body.count, stream) else {
             return unsafe transports[call].send(call, prefix: prefix.span.bytes, body: body)
         }
-        let charge = node.responses.chargeMessage(byteCount: body.count, on: stream)
+        let charge = node.responses.chargeMessage(body, on: stream)
         unsafe transports[call].send(call, prefix: prefix.span.bytes, body: largeBody(SplicedBytes(body), charge))
     }
 

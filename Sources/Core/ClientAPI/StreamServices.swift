@@ -11,8 +11,6 @@ internal import Store
 protocol StreamService: AnyObject {
     /// Whether a stream ends after the client's last message. By default, it continues.
     var endsWithRequests: Bool { get }
-    /// Whether `sendNext` can need new memory, and therefore waits for `ResponseBudget`. By default, it does.
-    var waitsForBudget: Bool { get }
     /// Called when a client opens a stream.
     func opened(_ call: CallID)
     /// Returns whether the client's next message may be read. By default, it may.
@@ -36,7 +34,6 @@ enum StreamState {
 
 extension StreamService {
     var endsWithRequests: Bool { false }
-    var waitsForBudget: Bool { true }
     func opened(_ call: CallID) {}
     func acceptsMessage(_ call: CallID) -> Bool { true }
 
@@ -131,7 +128,6 @@ final class LeaseKeepAliveService: StreamService {
 
     /// The last response was already sent, because reads are paused until then.
     var endsWithRequests: Bool { true }
-    var waitsForBudget: Bool { false }
 
     func responseReceived(_ call: CallID, _ result: Result<EncodedResponse, EtcdError>) throws(EtcdError) {
         renewing.remove(call)
@@ -162,9 +158,6 @@ final class RangeStreamService: StreamService {
         try RequestChecks.checkStream(request)
         node.rangeStreams.open(request, from: responder.sender(of: call), RequestToken(call))
     }
-
-    /// A chunk is charged while it is read.
-    var waitsForBudget: Bool { false }
 
     func sendNext(_ call: CallID) -> StreamState {
         guard let (chunk, isLast) = node.rangeStreams.nextChunk(RequestToken(call)) else { return .open }
@@ -198,7 +191,7 @@ final class ObserveService: StreamService {
     }
 
     func sendNext(_ call: CallID) -> StreamState {
-        if let leader = locks.nextLeader(RequestToken(call)) {
+        if responder.admitMessage(on: call), let leader = locks.nextLeader(RequestToken(call)) {
             responder.send(call, revision: leader.revision, body: leader.body)
         }
         return .open
@@ -287,7 +280,7 @@ final class SnapshotService: StreamService {
     }
 
     func sendNext(_ call: CallID) -> StreamState {
-        guard let transfer = transfers[call] else { return .open }
+        guard let transfer = transfers[call], responder.admitMessage(on: call) else { return .open }
         if transfer.sentByteCount < transfer.chunk.bytes.count {
             sendBlob(call, transfer)
         } else if let digest = transfer.chunk.digest {

@@ -115,3 +115,12 @@ extension CallID {
             generation: UInt32(truncatingIfNeeded: token.rawValue))
     }
 }
+
+/// A response that is charged to the budget until the transport releases it.
+package struct LargeResponse {
+    package let charge: ResponseBudget.ChargeID
+    /// The header's values. Its body has at least the numbers of the response, for the log of slow requests.
+    package let outline: EncodedResponse
+    /// The encoded fields after the header.
+    package let body: SplicedBytes
+}

@@ -140,6 +140,7 @@ package struct NodeSettings: Sendable {
 
     var watchSettings: WatchSettings {
         var settings = watches
+        settings.maxLogByteCount = responses.maxByteCount / 2
         settings.fragmentByteCount = maxRequestByteCount + Limits.gRPCOverheadByteCount
         return settings
     }
@@ -156,4 +157,32 @@ package struct NodeSettings: Sendable {
     package var snapDirectory: String { memberDirectory + "/snap" }
     package var storePath: String { snapDirectory + "/db" }
     package var logDirectory: String { walDirectory ?? memberDirectory + "/wal" }
+}
+
+/// The limits of `ResponseBudget`.
+package struct ResponseSettings: Sendable {
+    /// Maximum memory in bytes of all responses.
+    package var maxByteCount = 1 << 30
+    /// Memory in bytes of the long ranges above which further ones wait, and the same for long transactions.
+    package var pacedByteCount = 256 << 20
+    /// Maximum memory in bytes of a transaction whose response is longer than all stored records together.
+    package var amplifiedByteCount = 256 << 20
+    /// Memory in bytes from which on a response is charged. The transports limit the number of smaller responses.
+    package var minByteCount = 16 << 10
+    /// Minimum length in bytes of a record that a long read sends without copying it.
+    package var lendingByteCount = 2048
+    /// Time in nanoseconds that a client has to read any response, and the additional time for each byte.
+    package var readNanoseconds: UInt64 = 5_000_000_000
+    package var nanosecondsPerByte: UInt64 = 1000
+    /// Further time in nanoseconds for which a response may pin a view, whose pages the store cannot reuse.
+    package var loanNanoseconds: UInt64 = 300_000_000_000
+
+    package init() {}
+
+    /// Creates the limits for a machine or a container with this much memory.
+    package init(memoryByteCount: Int) {
+        maxByteCount = memoryByteCount / 4
+        pacedByteCount = min(pacedByteCount, memoryByteCount / 16)
+        amplifiedByteCount = pacedByteCount
+    }
 }

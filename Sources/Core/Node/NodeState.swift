@@ -87,9 +87,9 @@ package final class NodeState {
         if !isStopped { effects.append(effect) }
     }
 
-    func respond(_ token: RequestToken, _ result: Result<EncodedResponse, EtcdError>) {
+    func respond(_ token: RequestToken, _ result: Result<EncodedResponse, EtcdError>, isWrite: Bool = false) {
         if case .success(let response) = result, responses.isLarge(byteCount: response.body.count, token) {
-            return responses.respond(token, response)
+            return responses.respond(token, response, isWrite: isWrite)
         }
         emit(.respond(token, result))
     }

@@ -64,7 +64,10 @@ package final class Replica {
     // MARK: Input
 
     /// Starts the member. The next `step` executes its first effects.
-    package func start() { node.start() }
+    package func start(in environment: any ReplicaEnvironment) {
+        node.start()
+        if !Canary.probesWaitForQuorum.isChosen { environment.serveProbes() }
+    }
 
     /// Time of the last `tick`, in nanoseconds of the monotonic clock.
     package var now: UInt64 { node.now }
@@ -189,6 +192,8 @@ package protocol ReplicaEnvironment: AnyObject {
 
     /// Writes an event to the log of the process.
     func report(_ event: NodeEvent)
+    /// Starts to serve probes and metrics, which must not wait for a quorum.
+    func serveProbes()
     /// Starts to serve clients.
     func replicaIsReady()
     /// Stops accepting connections and calls of clients. Result: `ReplicaInput.clientsDrained`.

@@ -1,3 +1,4 @@
+internal import DequeModule
 package import EtcdMessages
 package import MVCC
 internal import Primitives
@@ -7,19 +8,27 @@ extension WatchHub {
     /// Returns the next message of a stream, an encoded `WatchResponse` without its header. Returns nil if there is
     /// none; the stream is then announced again when it has a message.
     ///
-    /// - Throws: `.store` if a record cannot be read.
-    package func nextMessage(_ id: WatchStreamID) throws(MVCCError) -> EncodedResponse? {
+    /// - Parameter maxByteCount: Maximum length of a message, or of all its fragments together.
+    /// - Throws: `.store` if a record cannot be read. `responseTooLarge`, after which the stream must be closed.
+    package func nextMessage(_ id: WatchStreamID, maxByteCount: Int = .max) throws(MVCCError) -> EncodedResponse? {
         guard let stream = streams[id] else { return nil }
         if let fragment = stream.fragments.popFirst() { return fragment }
         while let item = stream.takeFirst() {
-            if let message = try message(item, on: stream) { return message }
+            if let message = try message(item, on: stream, maxByteCount) { return message }
         }
         stream.isAnnounced = false
         return nil
     }
 
+    /// Returns the total length in bytes of the fragments that a stream has not sent yet.
+    package func fragmentByteCount(of id: WatchStreamID) -> Int {
+        streams[id]?.fragments.reduce(0) { $0 + $1.body.count } ?? 0
+    }
+
     /// Returns the message for an item; nil if the item is obsolete.
-    private func message(_ item: WatchStream.Item, on stream: WatchStream) throws(MVCCError) -> EncodedResponse? {
+    private func message(_ item: WatchStream.Item, on stream: WatchStream, _ maxByteCount: Int) throws(MVCCError)
+        -> EncodedResponse?
+    {
         var response = WatchResponse()
         var headerRevision: Int64 = 0
         switch item {
@@ -54,7 +63,7 @@ extension WatchHub {
             response.watchID = watcher.id
             headerRevision = revision
         case .events(let watcher, let lastRevision):
-            return try eventsMessage(of: watcher, through: lastRevision)
+            return try eventsMessage(of: watcher, through: lastRevision, maxByteCount)
         }
         return EncodedResponse(revision: headerRevision, body: response.encoded())
     }
@@ -64,7 +73,8 @@ extension WatchHub {
     /// - Parameter goal: The revision up to which the watcher stays at the front of the queue; nil for its first
     ///   message. Later events are sent after the other items of the queue. A progress notification in the queue is
     ///   therefore sent after all events that precede it.
-    private func eventsMessage(of watcher: Watcher, through lastRevision: Int64?) throws(MVCCError) -> EncodedResponse?
+    private func eventsMessage(of watcher: Watcher, through lastRevision: Int64?, _ maxByteCount: Int) throws(MVCCError)
+        -> EncodedResponse?
     {
         guard watcher.state != .closed else { return nil }
         watcher.isQueued = false
@@ -72,7 +82,8 @@ extension WatchHub {
         if watcher.lastEventRevision <= limit, let message = onlyEventMessage(of: watcher) { return message }
         let lastRevision = lastRevision ?? watcher.lastEventRevision
         let isHistory = !watcher.held.isEmpty
-        let events = isHistory ? try takeHeld(watcher, through: limit) : takeFromLog(watcher, through: limit)
+        let events =
+            isHistory ? try takeHeld(watcher, through: limit, maxByteCount) : takeFromLog(watcher, through: limit)
         if watcher.hasEvents {
             watcher.isQueued = true
             if let last = events.last, last.revision < lastRevision {
@@ -86,6 +97,9 @@ extension WatchHub {
             }
         }
         guard let last = events.last else { return nil }
+        guard events.reduce(0, { $0 + $1.byteCount(withPrevious: watcher.wantsPrevious) }) <= maxByteCount else {
+            throw .etcd(.responseTooLarge)
+        }
         watcher.needsNotice = false
         sentEventCount += UInt64(events.count)
         // Like etcd, the header has the current revision for events from history.
@@ -124,11 +138,14 @@ extension WatchHub {
 
     // MARK: Collecting events
 
-    private func takeHeld(_ watcher: Watcher, through limit: Int64) throws(MVCCError) -> [WatchEvent] {
+    private func takeHeld(_ watcher: Watcher, through limit: Int64, _ maxByteCount: Int) throws(MVCCError)
+        -> [WatchEvent]
+    {
         let greatest = watcher.wantsFragments ? settings.fragmentByteCount : settings.messageByteCount
         var batch = Batch(byteLimit: greatest, revisionLimit: settings.messageRevisionCount, lastRevision: limit)
         for position in watcher.held.indices {
             guard batch.admits(watcher.held[position].revision) else { break }
+            guard batch.byteCount <= maxByteCount else { throw .etcd(.responseTooLarge) }
             var event = watcher.held[position]
             if watcher.wantsPrevious { event.previous = try mvcc.previousRecord(of: event.event) }
             batch.append(event, byteCount: event.byteCount(withPrevious: watcher.wantsPrevious))
@@ -215,7 +232,7 @@ extension WatchHub {
         let messages = parts.enumerated().map { position, part in
             EncodedResponse(revision: revision, body: body(part, for: watcher, isFragment: position + 1 < parts.count))
         }
-        watcher.stream.fragments = messages[1...]
+        watcher.stream.fragments = Deque(messages[1...])
         return messages[0]
     }
 
@@ -248,7 +265,7 @@ private struct Batch {
     /// The newest revision that the message may contain.
     private let lastRevision: Int64
     private(set) var events: [WatchEvent] = []
-    private var byteCount = 0
+    private(set) var byteCount = 0
     private var revisionCount = 0
 
     init(byteLimit: Int, revisionLimit: Int, lastRevision: Int64) {

@@ -231,7 +231,11 @@ package final class WatchHub {
             if !matches.isEmpty { try publish(event) }
         }
         matches.removeAll(keepingCapacity: true)
-        log.trim(byteCount: settings.logByteCount, eventCount: settings.logEventCount)
+        guard log.byteCount > settings.maxLogByteCount else {
+            return log.trim(byteCount: settings.logByteCount, eventCount: settings.logEventCount)
+        }
+        // Some previous records are missing, so the watchers must read the revision from history.
+        log.removeAll()
     }
 
     /// Adds an event to the log, and records its number for each watcher in `matches` that wants it.
@@ -243,7 +247,8 @@ package final class WatchHub {
             wantsPrevious = wantsPrevious || watcher.wantsPrevious
         }
         guard isWanted else { return }
-        let previous = wantsPrevious ? try mvcc.previousRecord(of: event) : nil
+        let previous =
+            wantsPrevious && log.byteCount <= settings.maxLogByteCount ? try mvcc.previousRecord(of: event) : nil
         let sequence = log.append(WatchEvent(event: event, previous: previous))
         for watcher in matches where watcher.wants(isDeletion: event.isDeletion, revision: event.revision.main) {
             if !watcher.hasLogEvents { waitingCount += 1 }

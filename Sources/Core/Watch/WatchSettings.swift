@@ -12,6 +12,8 @@ package struct WatchSettings: Equatable, Sendable {
     /// Maximum size of the event log in bytes. Watches whose unsent events were dropped from the log read them from
     /// history.
     package var logByteCount = 16 << 20
+    /// Size in bytes above which the log drops even its newest revision.
+    package var maxLogByteCount = Int.max
     /// Maximum size of the event log in events.
     package var logEventCount = 16_384
     /// Maximum number of log events whose sequence numbers a watch stores. To find further events, it searches the log.

@@ -43,7 +43,7 @@ final class WatchStream {
     /// Number of queued responses to requests.
     private(set) var responseCount = 0
     /// The remaining fragments of a message that was split.
-    var fragments: ArraySlice<EncodedResponse> = []
+    var fragments: Deque<EncodedResponse> = []
     /// True if the shell was notified that the stream has a message, and `nextMessage` has not returned nil since.
     var isAnnounced = false
 

@@ -35,6 +35,7 @@ final class ReplicaLoop {
     private let gatewayTurnNanoseconds: UInt64
     private let acceptor: Acceptor
     private let http: HTTPServer
+    private let probes: MetricsPort?
     private let clientListeners: [ClientListener]
     private let mailbox: LoopMailbox
     private let clock: RealClock
@@ -70,7 +71,8 @@ final class ReplicaLoop {
 
     init(
         node: Node, peers: PeerTransport, writer: WALWriter, disk: any Disk, frontEnds: any FrontEnds, http: HTTPServer,
-        acceptor: Acceptor, clientListeners: [ClientListener], mailbox: LoopMailbox, configuration: ServerConfiguration,
+        acceptor: Acceptor, probes: MetricsPort?, clientListeners: [ClientListener], mailbox: LoopMailbox,
+        configuration: ServerConfiguration,
         certificates: EndpointCertificates, services serviceSettings: EtcdServicesSettings, clock: RealClock,
         whenReady: @escaping () -> Void
     ) {
@@ -81,6 +83,7 @@ final class ReplicaLoop {
         self.clientListeners = clientListeners
         self.clock = clock
         self.http = http
+        self.probes = probes
         self.mailbox = mailbox
         self.whenReady = whenReady
         self.certificates = certificates
@@ -135,7 +138,7 @@ final class ReplicaLoop {
     /// - Parameter whenStopping: Called before the threads are joined, with true after a failure.
     /// - Returns: The failure, if there was one. It is also logged.
     func run(whenStopping: (Bool) -> Void) -> Result<Void, ServerError> {
-        replica.start()
+        replica.start(in: self)
         frontEnds.start(replica, in: self)
         while true {
             replica.step(in: self)
@@ -255,6 +258,8 @@ extension ReplicaLoop: ReplicaEnvironment {
     }
 
     func report(_ event: NodeEvent) { eventLog.write(event, of: replica.status, replica.services) }
+
+    func serveProbes() { probes?.start() }
 
     func replicaIsReady() {
         acceptor.start()

@@ -78,13 +78,13 @@ extension Server {
         let endpoints = [("client", certificates), ("peer", peerCertificates)]
         let loop = ReplicaLoop(
             node: opened.node, peers: peers, writer: opened.writer, disk: disk, frontEnds: frontEnds, http: http,
-            acceptor: acceptor, clientListeners: clientListeners, mailbox: mailbox, configuration: configuration,
+            acceptor: acceptor, probes: probes, clientListeners: clientListeners, mailbox: mailbox,
+            configuration: configuration,
             certificates: EndpointCertificates(
                 stores: endpoints.compactMap { endpoint, store in store.map { (endpoint, $0) } }),
             services: services, clock: clock, whenReady: whenReady)
         receiveShutdownRequests(mailbox)
         defer { state.withLock { $0.mailbox = nil } }
-        probes?.start()
         return loop.run(whenStopping: whenStopping)
     }
 

@@ -114,3 +114,10 @@ package final class LargeBody: Sendable {
         withExtendedLifetime(self) { bytes.joined(after: prefix) }
     }
 }
+
+extension Array where Element == UInt8 {
+    /// Returns whether two arrays are copies of each other that need memory only once.
+    package func sharesStorage(with other: Bytes) -> Bool {
+        unsafe withUnsafeBytes { own in unsafe other.withUnsafeBytes { unsafe $0.baseAddress == own.baseAddress } }
+    }
+}

@@ -4,43 +4,6 @@ internal import HeapModule
 package import Primitives
 internal import Store
 
-/// The limits of `ResponseBudget`.
-package struct ResponseSettings: Sendable {
-    /// Maximum memory in bytes of all responses.
-    package var maxByteCount = 1 << 30
-    /// Memory in bytes of the long ranges above which further ones wait, and the same for long transactions.
-    package var pacedByteCount = 256 << 20
-    /// Maximum memory in bytes of a transaction whose response is longer than all stored records together.
-    package var amplifiedByteCount = 256 << 20
-    /// Memory in bytes from which on a response is charged. The transports limit the number of smaller responses.
-    package var minByteCount = 16 << 10
-    /// Minimum length in bytes of a record that a long read sends without copying it.
-    package var lendingByteCount = 2048
-    /// Time in nanoseconds that a client has to read any response, and the additional time for each byte.
-    package var readNanoseconds: UInt64 = 5_000_000_000
-    package var nanosecondsPerByte: UInt64 = 1000
-    /// Further time in nanoseconds for which a response may pin a view, whose pages the store cannot reuse.
-    package var loanNanoseconds: UInt64 = 300_000_000_000
-
-    package init() {}
-
-    /// Creates the limits for a machine or a container with this much memory.
-    package init(memoryByteCount: Int) {
-        maxByteCount = memoryByteCount / 4
-        pacedByteCount = min(pacedByteCount, memoryByteCount / 16)
-        amplifiedByteCount = pacedByteCount
-    }
-}
-
-/// A response that is charged to the budget until the transport releases it.
-package struct LargeResponse {
-    package let charge: ResponseBudget.ChargeID
-    /// The header's values. Its body has at least the numbers of the response, for the log of slow requests.
-    package let outline: EncodedResponse
-    /// The encoded fields after the header.
-    package let body: SplicedBytes
-}
-
 /// Limits the memory of the responses to clients, from the first record that is read to the last byte that is sent
 /// (docs/overload.md).
 ///
@@ -90,13 +53,25 @@ package final class ResponseBudget: Component {
         }
 
         let token: RequestToken
-        var byteCount: Int
+        /// The key of its memory in `bodies`.
+        let body: ChargeID
         var phase = Phase.recent
         let pace: Pace?
         /// The view that contains the lent records; nil if there are none.
         let view: RecordReader?
         /// Duration of the phase `late` in nanoseconds.
         let transferNanoseconds: UInt64
+    }
+
+    /// The memory of a message, which the streams of several watchers can share.
+    private struct Body {
+        var byteCount: Int
+        /// Number of its charges that are not discarded, and of the overdue ones among them.
+        var holderCount = 0
+        var overdueCount = 0
+
+        var usedByteCount: Int { holderCount > 0 ? byteCount : 0 }
+        var overdueByteCount: Int { overdueCount == holderCount ? usedByteCount : 0 }
     }
 
     private struct Timer: Comparable {
@@ -119,6 +94,9 @@ package final class ResponseBudget: Component {
     private let settings: ResponseSettings
     private var reservations: [RequestToken: Reservation] = [:]
     private var charges: [ChargeID: Charge] = [:]
+    private var bodies: [ChargeID: Body] = [:]
+    /// The last message of a stream, which the next watcher may send, too. It is retained as long as it is charged.
+    private var lastMessage: (bytes: Bytes, body: ChargeID)?
     private var lastID = ChargeID(number: 0)
     /// The ends of the charges' phases, and the overdue charges from the oldest on. Both can contain released charges.
     private var timers = Heap<Timer>()
@@ -196,7 +174,9 @@ package final class ResponseBudget: Component {
         let (byteCount, peak) = (memory(of: size, token), peakMemory(of: size, token))
         let isAmplified =
             pace == .transactions && peak > settings.amplifiedByteCount && size.byteCount > storedByteCount
-        guard size.byteCount <= Self.maxMessageByteCount, peak <= settings.maxByteCount, !isAmplified else {
+        // The copies of the one response that the gateway converts may use as much memory again.
+        let fits = byteCount <= settings.maxByteCount && peak <= 2 * settings.maxByteCount
+        guard size.byteCount <= Self.maxMessageByteCount, fits, !isAmplified else {
             reached(.responseTooLarge)
             throw .responseTooLarge
         }
@@ -226,15 +206,16 @@ package final class ResponseBudget: Component {
     // MARK: Unary responses
 
     /// Sends a large response to a client's call, or an error if it does not fit.
-    package func respond(_ token: RequestToken, _ response: EncodedResponse) {
-        respond(token, SplicedBytes(response.body), outline: response, view: nil, pace: nil)
+    package func respond(_ token: RequestToken, _ response: EncodedResponse, isWrite: Bool = false) {
+        respond(token, SplicedBytes(response.body), outline: response, view: nil, pace: nil, isWrite: isWrite)
     }
 
     /// Sends the response to a long read in place of its reservation.
     ///
     /// - Parameter view: The view of the read. The budget releases it, at once if the body has no lent records.
     func respond(
-        _ token: RequestToken, _ body: SplicedBytes, outline: EncodedResponse, view: RecordReader?, pace: Pace?
+        _ token: RequestToken, _ body: SplicedBytes, outline: EncodedResponse, view: RecordReader?, pace: Pace?,
+        isWrite: Bool = false
     ) {
         var view = view
         defer { if let view { state.store.release(view) } }
@@ -250,7 +231,7 @@ package final class ResponseBudget: Component {
                 view: keepsView ? view.take() : nil)
             state.emit(.respondLarge(token, LargeResponse(charge: id, outline: outline, body: body)))
         } catch {
-            state.reject(token, error)
+            state.reject(token, isWrite ? .responseOmitted : error)
         }
     }
 
@@ -264,8 +245,23 @@ package final class ResponseBudget: Component {
         return false
     }
 
-    /// Charges a message of a stream, which was admitted or had a reservation.
-    package func chargeMessage(byteCount: Int, on stream: RequestToken) -> ChargeID {
+    /// Returns the maximum length in bytes of a stream's message, whose records are copied once more to build it.
+    func maxMessageByteCount(on stream: RequestToken) -> Int {
+        min(settings.maxByteCount / (stream.isGateway ? Self.gatewayFactor : 2), Self.maxMessageByteCount)
+    }
+
+    /// Charges a message of a stream that was admitted. Consecutive messages with the same storage are charged once.
+    package func chargeMessage(_ bytes: Bytes, on stream: RequestToken) -> ChargeID {
+        // The gateway converts the message for each client.
+        if stream.isGateway { return chargeMessage(byteCount: bytes.count, on: stream) }
+        let shared = lastMessage.flatMap { $0.bytes.sharesStorage(with: bytes) ? $0.body : nil }
+        let id = charge(bytes.count, length: bytes.count, stream, pace: nil, view: nil, sharing: shared)
+        lastMessage = (bytes, shared ?? id)
+        return id
+    }
+
+    /// Charges memory of a stream that was admitted or had a reservation.
+    func chargeMessage(byteCount: Int, on stream: RequestToken) -> ChargeID {
         let memory = memory(of: Size(byteCount: byteCount, memoryByteCount: byteCount), stream)
         return charge(memory, length: byteCount, stream, pace: nil, view: nil)
     }
@@ -289,12 +285,14 @@ package final class ResponseBudget: Component {
 
     // MARK: Charges
 
-    private func charge(_ byteCount: Int, length: Int, _ token: RequestToken, pace: Pace?, view: RecordReader?)
-        -> ChargeID
-    {
+    private func charge(
+        _ byteCount: Int, length: Int, _ token: RequestToken, pace: Pace?, view: RecordReader?,
+        sharing body: ChargeID? = nil
+    ) -> ChargeID {
         lastID = ChargeID(number: lastID.number + 1)
+        if body == nil { bodies[lastID] = Body(byteCount: byteCount) }
         let charge = Charge(
-            token: token, byteCount: byteCount, pace: pace, view: view,
+            token: token, body: body ?? lastID, pace: pace, view: view,
             transferNanoseconds: UInt64(length) * settings.nanosecondsPerByte)
         charges[lastID] = charge
         count(charge, sign: 1)
@@ -312,14 +310,19 @@ package final class ResponseBudget: Component {
 
     private func resize(_ id: ChargeID, to byteCount: Int) {
         guard let charge = charges[id] else { unreachable("a charge is resized before it is released") }
-        guard byteCount <= charge.byteCount || makeRoom(for: byteCount - charge.byteCount) else { return discard(id) }
-        change(id) { $0.byteCount = byteCount }
+        guard charge.phase != .discarded, let growth = bodies[charge.body].map({ byteCount - $0.byteCount }) else {
+            return
+        }
+        guard growth <= 0 || makeRoom(for: growth) else { return discard(id) }
+        // An overdue charge can have replaced itself.
+        if charges[id]?.phase != .discarded { change(id) { bodies[$0.body]?.byteCount = byteCount } }
     }
 
     /// Frees the memory and the view of a message.
     func release(_ id: ChargeID) {
         guard let charge = charges.removeValue(forKey: id) else { unreachable("a charge is released once") }
         count(charge, sign: -1)
+        removeBodyIfUnused(of: charge)
         if let view = charge.view { state.store.release(view) }
         while let timer = timers.min, charges[timer.id] == nil { timers.removeMin() }
         if overdue.count > 2 * charges.count { overdue.removeAll { charges[$0]?.phase != .overdue } }
@@ -342,7 +345,14 @@ package final class ResponseBudget: Component {
         guard let charge = charges[id], charge.phase != .discarded else { return }
         reached(.responseDiscarded)
         change(id) { $0.phase = .discarded }
+        removeBodyIfUnused(of: charge)
         state.emit(.discardResponses(charge.token))
+    }
+
+    private func removeBodyIfUnused(of charge: Charge) {
+        guard bodies[charge.body]?.holderCount == 0 else { return }
+        bodies[charge.body] = nil
+        if lastMessage?.body == charge.body { lastMessage = nil }
     }
 
     var nextDeadline: UInt64 { canResumeStreams ? 0 : timers.min?.time ?? .max }
@@ -381,13 +391,16 @@ package final class ResponseBudget: Component {
 
     /// Adds a charge to the totals, or subtracts it.
     private func count(_ charge: Charge, sign: Int) {
-        if charge.phase != .discarded { usedByteCount += sign * charge.byteCount }
-        if charge.phase == .overdue { overdueByteCount += sign * charge.byteCount }
-        if charge.phase == .recent {
-            if let pace = charge.pace { sendingByteCounts[pace.rawValue] += sign * charge.byteCount }
-        } else if charge.view != nil {
-            oldViewCount += sign
-        }
+        if charge.phase != .recent, charge.view != nil { oldViewCount += sign }
+        if charge.phase == .discarded { return }
+        guard let old = bodies[charge.body] else { unreachable("a charge has its body until it is discarded") }
+        var body = old
+        body.holderCount += sign
+        if charge.phase == .overdue { body.overdueCount += sign }
+        bodies[charge.body] = body
+        usedByteCount += body.usedByteCount - old.usedByteCount
+        overdueByteCount += body.overdueByteCount - old.overdueByteCount
+        if charge.phase == .recent, let pace = charge.pace { sendingByteCounts[pace.rawValue] += sign * body.byteCount }
     }
 
     private func count(_ reservation: Reservation, sign: Int) {

@@ -9,6 +9,8 @@ package import Watch
 package final class Watches: Component {
     private let state: NodeState
     private let hub: WatchHub
+    /// The charges of the streams that have unsent fragments.
+    private var fragmentCharges: [RequestToken: ResponseBudget.ChargeID] = [:]
 
     init(_ state: NodeState) {
         self.state = state
@@ -53,6 +55,7 @@ package final class Watches: Component {
     /// Closes a stream. Unknown streams are ignored.
     package func close(_ stream: RequestToken) {
         hub.close(WatchStreamID(stream))
+        chargeFragments(of: stream)
     }
 
     /// Returns whether the next request of a stream should be read. False if too many responses wait for a client that
@@ -65,11 +68,29 @@ package final class Watches: Component {
     /// reports the next one.
     package func nextMessage(_ stream: RequestToken) -> EncodedResponse? {
         guard !state.isStopped else { return nil }
+        // A fragment only moves memory that is charged already.
+        guard fragmentCharges[stream] != nil || state.responses.admitMessage(on: stream) else { return nil }
         do throws(MVCCError) {
-            return try hub.nextMessage(WatchStreamID(stream))
+            let message = try hub.nextMessage(
+                WatchStreamID(stream), maxByteCount: state.responses.maxMessageByteCount(on: stream))
+            chargeFragments(of: stream)
+            return message
+        } catch .etcd(let error) {
+            close(stream)
+            state.reject(stream, error)
         } catch {
             state.stop(.mvcc(error))
-            return nil
+        }
+        return nil
+    }
+
+    /// Replaces the charge for a stream's unsent fragments.
+    private func chargeFragments(of stream: RequestToken) {
+        if !fragmentCharges.isEmpty, let charge = fragmentCharges.removeValue(forKey: stream) {
+            state.responses.release(charge)
+        }
+        if case let byteCount = hub.fragmentByteCount(of: WatchStreamID(stream)), byteCount > 0 {
+            fragmentCharges[stream] = state.responses.chargeMessage(byteCount: byteCount, on: stream)
         }
     }
 

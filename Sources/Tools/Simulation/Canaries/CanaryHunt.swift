@@ -49,11 +49,9 @@ package struct CanaryHunt: Sendable {
             case .syncErrorsAreIgnored: Self(.cluster, 30, "faults.sync-error=40,faults.crash=40")
             case .lostDirectorySync: Self(.segments, .powerLoss)
             case .requestNumbersReused: Self(.cluster, 40, "faults.jump-clock=100,faults.crash=60")
-            case .votesBeforeSync: Self(.raft, 20)
-            case .campaignsBeforeSync: Self(.raft, 20)
-            case .votesIgnoreLogs: Self(.raft, 100)
+            case .votesBeforeSync, .campaignsBeforeSync: Self(.raft, 20)
+            case .votesIgnoreLogs, .outgoingVotersIgnored: Self(.raft, 100)
             case .earlierTermsCommitted: Self(.raft, 200, Self.shortLeaderships)
-            case .outgoingVotersIgnored: Self(.raft, 100)
             case .fullDisksIgnored: Self(.puts, .noSpace)
             case .truncationBeforeMeta: Self(.defragmentation, .powerLoss)
             case .indexOutsideTransaction: Self(.member, 20)
@@ -94,14 +92,15 @@ package struct CanaryHunt: Sendable {
             case .receivedFilesUnchecked:
                 Self(.cluster, 10, "\(Self.manySnapshots),members=3,disks.damaged-snapshots=50,requests=2000")
             case .segmentsRemovedEarly: Self(.cluster, 10, Self.smallLogs)
-            case .admissionKeepsCharges, .fullQueueRejectsAll, .spaceNeverCompacted,
-                .spaceNeverDisarmed:
+            case .admissionKeepsCharges, .fullQueueRejectsAll, .spaceNeverCompacted, .spaceNeverDisarmed,
+                .responsesExceedBudget, .streamsExceedBudget, .unreadResponsesStay:
                 Self(.overload, 10)
-            case .responsesExceedBudget, .streamsExceedBudget, .unreadResponsesStay: Self(.overload, 10)
             case .lentViewsReleasedEarly: Self(.member, 60, "large-keys=1")
             case .gatewayStreamsStall: Self(.member, 60)
             case .frontEndsStayPaused: Self(.cluster, 10, "front-ends=2,watches=3")
             case .lostMembersFoundAgain, .lostMembersJoinAgain, .registrationOrderIgnored: Self(.cluster, 30)
+            case .earlyMessagesOutliveCalls: Self(.cluster, 20, "user-requests=1000,members=3")
+            case .probesWaitForQuorum: Self(.cluster, 2)
             case .usageKeepsReplacedRecords: Self(.cluster, 10)
             case .shutdownKeepsLeadership, .shutdownKeepsStreams, .shutdownSkipsCommit: Self(.cluster, 10)
             case .shutdownWaitsForDisk:

@@ -12,6 +12,8 @@ struct UnreadMessages {
         let call: CallID
         let charge: ResponseCharge
         let byteCount: Int
+        /// The bytes of a message on a stream, which other streams can share.
+        var shared: Bytes?
         /// A body with lent records, and a copy from the time at which it was sent.
         var lent: (body: LargeBody, copy: Bytes)?
     }
@@ -32,6 +34,7 @@ struct UnreadMessages {
     mutating func add(_ body: LargeBody, isStream: Bool, of call: CallID) -> Bytes {
         add(body.charge, byteCount: body.bytes.memoryByteCount, isStream: isStream, of: call)
         let copy = body.joined()
+        if isStream { messages[messages.count - 1].shared = copy }
         if body.bytes.lentByteCount > 0 { messages[messages.count - 1].lent = (body, copy) }
         return copy
     }
@@ -46,7 +49,15 @@ struct UnreadMessages {
 
     func check(maxByteCount: Int) throws(SimulationFailure) {
         if hasChangedRecords { throw SimulationFailure("the records of a response changed before they were sent") }
-        let byteCount = messages.reduce(0) { $0 + $1.byteCount }
+        guard messages.reduce(0, { $0 + $1.byteCount }) > maxByteCount else { return }
+        var (byteCount, counted): (Int, [Bytes]) = (0, [])
+        for message in messages {
+            if let bytes = message.shared {
+                if counted.contains(where: bytes.sharesStorage) { continue }
+                counted.append(bytes)
+            }
+            byteCount += message.byteCount
+        }
         guard byteCount <= maxByteCount + longestStreamByteCount else {
             throw SimulationFailure("unread responses use \(byteCount) bytes, with a budget of \(maxByteCount)")
         }

@@ -90,6 +90,8 @@ struct ReadFlood {
             var create = WatchCreateRequest()
             // The key of the greedy client's large puts.
             create.key = Bytes(text: "0")
+            // Watches with the same ID share their messages.
+            create.watchID = Int64(entropy.below(2) * entropy.below(1000))
             var request = WatchRequest()
             request.requestUnion = .create(create)
             streams.append(start(.watch, request, .greedyRead, member))
@@ -133,7 +135,8 @@ struct ReadFlood {
         case (.greedyWrite, .failure(.responseTooLarge)), (.greedyWrite, .failure(.overloaded)):
             rejected.insert(number.rawValue)
         case (.greedyWrite, .failure(.responseOmitted)), (.greedyRead, .failure(.responseTooLarge)),
-            (.greedyRead, .failure(.overloaded)), (_, .failure(.unreadResponses)):
+            (.greedyRead, .failure(.overloaded)), (.greedyRead, .failure(.unreadResponses)),
+            (.modestList, .failure(.unreadResponses)):
             counts["responses rejected", default: 0] += 1
         case (_, .failure(let error)): throw SimulationFailure("a request for records (\(purpose)) failed: \(error)")
         }

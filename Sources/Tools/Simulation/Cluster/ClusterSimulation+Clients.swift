@@ -195,7 +195,7 @@ extension ClusterSimulation {
             guard case .success = result else { throw SimulationFailure("a defragmentation failed: \(result)") }
         case .snapshot:
             guard host.expectsStop else { throw SimulationFailure("a snapshot failed: \(result)") }
-        case .memberChange: break
+        case .memberChange, .stranger: break
         case .health: unreachable("health requests are not gRPC calls")
         }
     }

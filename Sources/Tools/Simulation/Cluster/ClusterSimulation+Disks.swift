@@ -149,6 +149,9 @@ extension ClusterSimulation {
             if damage.storeGoesBack { before.storeIndex = .zero }
             host.damage = nil
         }
+        guard member.respondsToLivenessProbe() || !member.isRunning else {
+            throw SimulationFailure("\(host.name) does not respond to its liveness probe after its start")
+        }
         try RestartAudit.check(member, nodeSettings(of: host), before: before)
         host.memory.storeIndex = member.node.store.committedIndex
         if settings.disks.damage + settings.disks.endsWithCorruption > 0 {

@@ -12,8 +12,24 @@ extension ClusterSimulation {
     /// Lets an administrator send a request, or obtains a token.
     func administerUsers() throws(SimulationFailure) {
         nextUserTime = now + UInt64(1 + choices.below(20)) * 30_000_000
+        if choices.below(8) == 0 { try watchAsStranger() }
         guard !usableHosts.isEmpty, let (request, sender) = users.next(committed.users.current) else { return }
         try send(request, as: sender, to: usableHosts[choices.below(usableHosts.count)])
+    }
+
+    /// Opens a watch whose first message waits for its token. A lost leader or a shutdown can end it meanwhile.
+    private func watchAsStranger() throws(SimulationFailure) {
+        guard let index = randomHost, let member = hosts[index].member, member.node.applier.auth.isEnabled else {
+            return
+        }
+        let number = takeToken()
+        trace.add("stranger", [now, number.rawValue], "\(number.rawValue) \(hosts[index].name)")
+        purposes[number] = .stranger
+        var request = WatchRequest()
+        request.requestUnion = .create(WatchCreateRequest())
+        hosts[index].wake(now: now)
+        member.call(.watch, request, number, as: .stranger)
+        try drain(index)
     }
 
     private func send(_ request: UserRequest, as sender: CallSender, to index: Int) throws(SimulationFailure) {

@@ -111,6 +111,8 @@ package final class ClusterSimulation {
         /// A snapshot for a client. It must contain at least this revision.
         case snapshot(leastRevision: Int64)
         case memberChange
+        /// A watch with an invented token, which may end with any error.
+        case stranger
     }
 
     /// A request between members, and the process that sent it.

@@ -88,6 +88,14 @@ extension SimulatedMember {
         handle(.monitoring(HTTPCall(request) { responses.add(number.rawValue, $0()) }))
     }
 
+    /// Returns whether the member responds to a liveness probe at once, as it must in any state of its cluster.
+    func respondsToLivenessProbe() -> Bool {
+        guard servesProbes else { return false }
+        let responses = HTTPResponses()
+        handle(.monitoring(HTTPCall(HTTPRequest(method: "GET", path: "/livez")) { responses.add(0, $0()) }))
+        return responses.take(0)?.status == 200
+    }
+
     /// Returns the responses to health requests since the last call.
     func takeHealthResponses() -> [(number: UInt64, response: HTTPResponse)] { healthResponses.takeAll() }
 

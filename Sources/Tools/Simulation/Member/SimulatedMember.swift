@@ -47,6 +47,7 @@ final class SimulatedMember {
     private var appliedEntries: [RaftEntry] = []
     private var outgoing = Outgoing()
     private(set) var isReady = false
+    private(set) var servesProbes = false
     /// The error that stopped the member; nil while it runs.
     private(set) var stopError: NodeError?
     /// True after a requested shutdown. The process then only completes the jobs in its queues.
@@ -97,7 +98,7 @@ final class SimulatedMember {
         // The entries applied while opening the member are reported too.
         let log = node.raft.log
         appliedEntries = Array(log.entries(after: log.compactedIndex, through: log.appliedIndex))
-        replica.start()
+        replica.start(in: self)
         takeEffects()
     }
 
@@ -383,6 +384,7 @@ extension SimulatedMember: ReplicaEnvironment {
     }
 
     func send(_ request: PeerRequest) { outgoing.requests.append(request) }
+    func serveProbes() { servesProbes = true }
     func replicaIsReady() { isReady = true }
 
     func drainClients() {

@@ -293,6 +293,10 @@ final class SimulatedTransport: CallTransport {
     func peer(_ id: CallID) -> String? { self[id].map { "ipv4:127.0.0.1:\($0.number.rawValue % 65_536)" } }
 
     func withMetadata(_ id: CallID, _ key: StaticString, _ body: (RawSpan?) -> Void) {
+        if "\(key)" == "hasleader", self[id]?.sender == .stranger {
+            let value = Bytes(text: "true")
+            return unsafe body(value.span.bytes)
+        }
         guard let token = self[id]?.sender.token, "\(key)" == "token" else { return body(nil) }
         unsafe body(token.span.bytes)
     }
@@ -322,6 +326,9 @@ enum CallSender: Equatable {
 
     /// A client with the certificate of the user `root`.
     static let administrator = CallSender.certificate(AuthStore.root)
+
+    /// A client with an invented token, whose entry never arrives. Its calls require a leader.
+    static let stranger = CallSender.token(Bytes(text: "aaaaaaaaaaaaaaaa.99999999"), user: [])
 
     /// The user; nil for an anonymous client.
     var user: Bytes? {
