@@ -66,6 +66,10 @@ def run_file(config, items):
                  f"--reports={file.name}", *(item.nodeid for item in group)],
                 cwd=config.rootpath, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace", check=False)
             reports += [config.hook.pytest_report_from_serializable(config=config, data=json.loads(line)) for line in file]
+        for report in reports:
+            # JSON has turned the location and the reason of a skip into a list.
+            if isinstance(report.longrepr, list):
+                report.longrepr = tuple(report.longrepr)
         completed = {report.nodeid for report in reports if report.when == "teardown"}
         reports += [pytest.TestReport(item.nodeid, item.location, {}, "failed", f"the process ended with {done.returncode}:\n{done.stdout[-5000:]}", "call")
                     for item in group if item.nodeid not in completed]
