@@ -34,8 +34,8 @@ extension ClusterSimulation {
 
     /// Runs until these members have no leases, but at most as long as leases can last without renewals.
     func outlastLeases(of hosts: [SimulatedHost]) throws(SimulationFailure) {
-        // Each new leader extends all leases to their full TTL.
-        let longest = UInt64(committed.model.leases.values.max() ?? 0)
+        // Each new leader extends all leases to their full TTL, which has a minimum that depends on the settings.
+        let longest = UInt64(max(committed.model.leases.values.max() ?? 0, settings.nodeSettings().minLeaseTTLSeconds))
         let end = now + 1_000_000_000 + longest * 2_700_000_000
         while now < end, !committed.model.leases.isEmpty || hosts.contains(where: hasLeases) { try step() }
     }
