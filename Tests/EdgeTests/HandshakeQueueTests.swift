@@ -31,6 +31,14 @@ import Testing
         #expect(queue.next(now: 6 * ordinary) == 3 && queue.nextTime == nil)
     }
 
+    @Test func aBacklogReceivesAsMuchTimeAsAnOrdinaryStep() {
+        var queue = HandshakeQueue<UInt64>()
+        for element in 1...UInt64(2) { queue.append(element, from: 1, isFirstStep: true) }
+        #expect(queue.next(now: 0) == 1)
+        queue.charge(duration: 1000, now: 1000, hasBacklog: true)
+        #expect(queue.next(now: 1999) == nil && queue.next(now: 2000) == 2)
+    }
+
     @Test func allNetworksPauseAfterASlowStepOfAKnownOne() {
         var queue = HandshakeQueue<UInt64>()
         let end = 3 * HandshakeQueue<UInt64>.ordinaryNanoseconds

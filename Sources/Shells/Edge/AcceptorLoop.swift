@@ -58,6 +58,8 @@ final class AcceptorLoop {
     private var steps = HandshakeQueue<Arrival>()
     /// Number of connections that have ended in `steps` since it was last cleaned.
     private var endedStepCount = 0
+    /// The listeners whose latest batch of connections was full.
+    private var backlogs = Set<Int32>()
     private var isTurnQueued = false
     /// The timer for the end of a pause.
     private var pause: Poller.Timer?
@@ -97,6 +99,7 @@ final class AcceptorLoop {
     }
 
     private func accept(_ listener: Acceptor.Listener) {
+        backlogs.remove(listener.descriptor)
         for _ in 0..<Self.acceptBatchCount where !isStopped {
             let descriptor = martlet_accept(listener.descriptor)
             if descriptor >= 0 {
@@ -108,6 +111,7 @@ final class AcceptorLoop {
                 return later { $0.observe(listener) }
             }
         }
+        backlogs.insert(listener.descriptor)
         // A new observation reports the remaining connections in the next poll.
         poller.forget(listener.descriptor)
         if !isStopped { observe(listener) }
@@ -191,7 +195,9 @@ final class AcceptorLoop {
     private func takeTurn() {
         guard let arrival = steps.next(now: Poller.time()) else { return }
         let start = Self.cpuNanoseconds()
-        defer { steps.charge(duration: Self.cpuNanoseconds() - start, now: Poller.time()) }
+        defer {
+            steps.charge(duration: Self.cpuNanoseconds() - start, now: Poller.time(), hasBacklog: !backlogs.isEmpty)
+        }
         arrival.isQueued = false
         guard arrival.state == .handshaking, let context = arrival.services.tls else { return }
         let connection = arrival.connection

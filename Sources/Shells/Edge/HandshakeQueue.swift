@@ -84,9 +84,12 @@ struct HandshakeQueue<Element> {
 
     /// Records the latest step, which has just ended.
     ///
-    /// - Parameter duration: Its CPU time. A busy or suspended machine must not cause pauses.
-    mutating func charge(duration: UInt64, now: UInt64) {
-        let pauseEnd = now + duration - min(duration, Self.ordinaryNanoseconds)
+    /// - Parameters:
+    ///   - duration: Its CPU time. A busy or suspended machine must not cause pauses.
+    ///   - hasBacklog: Whether connections wait in a listener's backlog. A known peer can be among them, so the pause
+    ///     then lasts as long as the whole step.
+    mutating func charge(duration: UInt64, now: UInt64, hasBacklog: Bool = false) {
+        let pauseEnd = now + duration - (hasBacklog ? 0 : min(duration, Self.ordinaryNanoseconds))
         credit = wasKnown ? credit - min(credit, duration) : max(1, duration)
         // The others must not fill the pause of the known networks.
         others.pauseEnd = max(others.pauseEnd, pauseEnd)
