@@ -30,7 +30,7 @@ extension MVCCStore {
         }
         var transaction = WriteTransaction(beginRevision: currentRevision, records: records)
         let body = try execute(request, path, in: &transaction, leases: leases)
-        return try end(transaction, body: body)
+        return try end(transaction, body: body.joined())
     }
 
     /// Checks a transaction without executing it, if it may have an error that etcd handles incorrectly. Before 3.7, a
@@ -201,26 +201,26 @@ extension MVCCStore {
     /// - Returns: The encoded `TxnResponse` without its header.
     private func execute(
         _ request: TxnRequest, _ path: TxnPath, in transaction: inout WriteTransaction, leases: some LeaseAttachments
-    ) throws(MVCCError) -> Bytes {
-        var body = Self.beginTxnBody(succeeded: path.succeeded)
+    ) throws(MVCCError) -> SplicedBytes {
+        var body = SplicedBytes(Self.beginTxnBody(succeeded: path.succeeded))
         var nested = path.nested[...]
         for operation in request.operations(succeeded: path.succeeded) {
             switch operation.request {
             case .range(let range):
                 // `checkWithinTxn` has found every error of a range.
                 let response = try self.range(range, current: transaction.currentRevision, &transaction.records)
-                Self.appendResponse(1, revision: transaction.currentRevision, body: response, to: &body)
+                Self.appendResponse(1, revision: transaction.currentRevision, body: SplicedBytes(response), to: &body)
             case .put(let put):
                 let response = try self.put(put, in: &transaction, leases: leases)
-                Self.appendResponse(2, revision: transaction.currentRevision, body: response, to: &body)
+                Self.appendResponse(2, revision: transaction.currentRevision, body: SplicedBytes(response), to: &body)
             case .deleteRange(let delete):
                 let response = try deleteRange(delete, in: &transaction, leases: leases)
-                Self.appendResponse(3, revision: transaction.currentRevision, body: response, to: &body)
+                Self.appendResponse(3, revision: transaction.currentRevision, body: SplicedBytes(response), to: &body)
             case .txn(let inner):
                 let response = try execute(inner, nested.removeFirst(), in: &transaction, leases: leases)
                 Self.appendResponse(4, revision: 0, body: response, to: &body)
             case nil:
-                body.appendField(3, contentByteCount: 0)
+                body.copied.appendField(3, contentByteCount: 0)
             }
         }
         return body
@@ -236,22 +236,18 @@ extension MVCCStore {
     /// revision; the header of a nested transaction is present but empty.
     ///
     /// - Parameter kind: The field number of the response in `ResponseOp`.
-    private static func appendResponse(_ kind: UInt8, revision: Int64, body content: Bytes, to body: inout Bytes) {
-        beginResponse(kind, revision: revision, byteCount: content.count, in: &body)
-        body.append(contentsOf: content)
-    }
-
-    /// Appends a `ResponseOp` up to the end of the inner header. The caller appends `byteCount` further bytes.
-    static func beginResponse(_ kind: UInt8, revision: Int64, byteCount: Int, in body: inout Bytes) {
+    static func appendResponse(_ kind: UInt8, revision: Int64, body content: SplicedBytes, to body: inout SplicedBytes)
+    {
         var header: Bytes = []
         if revision != 0 { header.appendField(3, varint: UInt64(bitPattern: revision)) }
         var front: Bytes = []
         front.appendField(1, content: header)
         var response: Bytes = []
-        response.appendField(kind, contentByteCount: front.count + byteCount)
-        body.appendField(3, contentByteCount: response.count + front.count + byteCount)
-        body.append(contentsOf: response)
-        body.append(contentsOf: front)
+        response.appendField(kind, contentByteCount: front.count + content.count)
+        body.copied.appendField(3, contentByteCount: response.count + front.count + content.count)
+        body.copied += response
+        body.copied += front
+        body.append(content)
     }
 }
 

@@ -54,14 +54,14 @@ extension MVCCStore {
     }
 
     /// Completes a transaction. If it changed anything, its revision becomes the current one.
-    func end(_ transaction: WriteTransaction, body: Bytes) throws(MVCCError) -> EncodedResponse {
+    func end(_ transaction: WriteTransaction, body: @autoclosure () -> Bytes) throws(MVCCError) -> EncodedResponse {
         currentRevision = transaction.currentRevision
         lastChanges = transaction.changes
         if case .exceeded = transaction.records {
             reached(.responseOmitted)
             throw .etcd(.responseOmitted)
         }
-        return EncodedResponse(revision: currentRevision, body: body)
+        return EncodedResponse(revision: currentRevision, body: body())
     }
 
     // MARK: Within a transaction

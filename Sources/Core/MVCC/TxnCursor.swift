@@ -192,8 +192,7 @@ extension RangeSource {
             cursor.range = consume range
             return
         }
-        MVCCStore.beginResponse(1, revision: revision, byteCount: range.body.count, in: &cursor.body.copied)
-        cursor.body.append(range.body)
+        MVCCStore.appendResponse(1, revision: revision, body: range.body, to: &cursor.body)
         budget.spend(byteCount: range.body.count)
         cursor.completeLookup(&budget)
         if cursor.completedCount == ranges.count { cursor.phase = .done }

@@ -199,7 +199,8 @@ package final class ResponseBudget: Component {
         // The buffer of the response is copied when it grows.
         let factor = token.isGateway ? Self.gatewayFactor : 2
         let available = settings.maxByteCount - usedByteCount + overdueByteCount
-        let permitted = min(max(settings.amplifiedByteCount / factor, storedByteCount), Self.maxMessageByteCount)
+        let amplified = settings.amplifiedByteCount / (token.isGateway ? Self.gatewayFactor : 1)
+        let permitted = min(max(amplified, storedByteCount), Self.maxMessageByteCount)
         return max(min(available / factor, permitted), settings.minByteCount)
     }
 
