@@ -1,6 +1,7 @@
 import Apply
 import EtcdMessages
 import Foundation
+import GoldenData
 import MVCC
 import Primitives
 import RaftStorage
@@ -12,17 +13,9 @@ import Testing
 /// version as requests to the v2 API, encodes scalars with the value 0, and rejects some changes only when it applies
 /// them.
 @Suite struct GoldenMembersTests {
-    private static func unpacked(_ name: String) throws -> Bytes {
-        Bytes(try Golden.output(of: "/bin/gzip", ["-dc", Golden.folder.appendingPathComponent("3.5.1/\(name)").path]))
-    }
-
-    private static func json(_ name: String) throws -> JSONValue {
-        try JSONValue.parse(Bytes(try Data(contentsOf: Golden.folder.appendingPathComponent("3.5.1/\(name).json"))))
-    }
-
     private static func log() throws -> [RaftEntry] {
         let disk = SimulatedDisk()
-        disk.place(try unpacked("members.wal.gz"), at: "/wal/0000000000000000-0000000000000000.wal")
+        disk.place(try Golden.unpacked("3.5.1/members.wal.gz"), at: "/wal/0000000000000000-0000000000000000.wal")
         return try WALReader.read(disk: disk, directory: "/wal").entries
     }
 
@@ -49,7 +42,8 @@ import Testing
     @Test func theMembersEqualThoseOfARealEtcd() throws {
         let (fixture, rejections) = try fixture()
         let cluster = fixture.applier.cluster
-        let real = try #require(try Self.json("members")[field: "members"]?.arrayValue).map { json in
+        let real = try #require(try Golden.json("members", version: "3.5.1")[field: "members"]?.arrayValue).map {
+            json in
             ClusterMember(
                 id: MemberID(try #require(json[field: "ID"]?.uint64Value)),
                 name: json[field: "name"]?.stringValue ?? [], peerURLs: json[field: "peerURLs"]?.stringsValue ?? [],
@@ -104,6 +98,6 @@ import Testing
 
     private static func store() throws -> Bytes {
         // The file ends with a digest of 32 bytes.
-        Bytes(try unpacked("members.db.gz").dropLast(32))
+        Bytes(try Golden.unpacked("3.5.1/members.db.gz").dropLast(32))
     }
 }

@@ -2,6 +2,7 @@ import Apply
 import Auth
 import EtcdMessages
 import Foundation
+import GoldenData
 import MVCC
 import Primitives
 import RaftStorage
@@ -11,22 +12,16 @@ import Testing
 
 /// Reads the store of etcd 3.6.14, and applies its log.
 @Suite struct GoldenTests {
-    private static func archived(_ name: String) throws -> Bytes {
-        let archive = Golden.folder.appendingPathComponent("3.6.14/golden.etcd.tar.gz").path
-        return Bytes(try Golden.output(of: "/bin/tar", ["-xzOf", archive, "golden.etcd/member/\(name)"]))
-    }
-
     private static func snapshot() throws -> Bytes {
-        let path = Golden.folder.appendingPathComponent("3.6.14/snapshot.db.gz").path
         // The file ends with a digest of 32 bytes.
-        return Bytes(try Golden.output(of: "/bin/gzip", ["-dc", path]).dropLast(32))
+        try Golden.unpacked("3.6.14/snapshot.db.gz").dropLast(32)
     }
 
     /// Returns the whole log, which was never compacted.
     private static func log() throws -> [RaftEntry] {
         let name = "0000000000000000-0000000000000000.wal"
         let disk = SimulatedDisk()
-        disk.place(try archived("wal/\(name)"), at: "/wal/\(name)")
+        disk.place(try Golden.memberFile("wal/\(name)"), at: "/wal/\(name)")
         return try WALReader.read(disk: disk, directory: "/wal").entries
     }
 
@@ -77,7 +72,7 @@ import Testing
     }
 
     @Test func theLogOfAStoppedEtcdIsApplied() throws {
-        let fixture = try ApplyFixture(file: Self.archived("snap/db"))
+        let fixture = try ApplyFixture(file: Golden.memberFile("snap/db"))
         for entry in try Self.log() {
             let isNew = LogIndex(entry.index) > fixture.store.appliedIndex
             let outcome = try fixture.apply(entry)

@@ -1,4 +1,5 @@
 import EtcdMessages
+import GoldenData
 import Primitives
 import Testing
 
@@ -43,7 +44,7 @@ import Testing
     private func replay(_ name: String) throws -> Tally {
         let service = try TranscriptService()
         var tally = Tally()
-        for (index, line) in try Golden.transcript(name).enumerated() {
+        for (index, line) in try Golden.transcript(name, of: TranscriptLine.self).dropFirst().enumerated() {
             let method = String(line.rpc?.split(separator: "/").last ?? "")
             var found: String?
             do {

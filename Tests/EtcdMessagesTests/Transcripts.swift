@@ -1,4 +1,5 @@
 import Foundation
+import GoldenData
 import Primitives
 
 @testable import EtcdMessages
@@ -21,18 +22,7 @@ enum Transcripts {
     static let names = ["auth", "bad", "kv", "lease", "maintenance", "txn", "watch"]
 
     static func lines(_ name: String) throws -> [TranscriptLine] {
-        let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-        let file = folder.appendingPathComponent("Golden/transcripts/\(name).jsonl.gz")
-        let process = Process()
-        process.executableURL = URL(fileURLWithPath: "/bin/gzip")
-        process.arguments = ["-dc", file.path]
-        let output = Pipe()
-        process.standardOutput = output
-        try process.run()
-        let text = output.fileHandleForReading.readDataToEndOfFile()
-        process.waitUntilExit()
-        let decoder = JSONDecoder()
-        return try text.split(separator: UInt8(ascii: "\n")).map { try decoder.decode(TranscriptLine.self, from: $0) }
+        try Golden.transcript(name, of: TranscriptLine.self)
     }
 
     /// Returns the types of a method's request and response.

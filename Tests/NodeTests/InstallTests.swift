@@ -2,6 +2,7 @@ import Apply
 import Environment
 import EtcdMessages
 import Foundation
+import GoldenData
 import MVCC
 import Node
 import Primitives
@@ -134,7 +135,8 @@ import Watch
         settings.name = "golden"
         settings.peerURLs = ["http://127.0.0.1:24791"]
         let member = try TestMember.ready(settings: settings)
-        let snapshot = try TestSnapshot(try goldenFile("snapshot.db"), for: member, revision: 164, hash: 617451778)
+        let snapshot = try TestSnapshot(
+            try Golden.unpacked("3.6.14/snapshot.db.gz"), for: member, revision: 164, hash: 617451778)
         member.receive(snapshot)
         member.settle()
         try expect(member, has: snapshot)
@@ -147,21 +149,6 @@ import Watch
         member.commit()
         #expect(try #require(member.reply(to: token)).get().revision == snapshot.revision + 1)
         try member.node.store.check()
-    }
-
-    private func goldenFile(_ name: String) throws -> Bytes {
-        let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-            .appendingPathComponent("Golden/3.6.14")
-        let process = Process()
-        process.executableURL = URL(fileURLWithPath: "/bin/gzip")
-        process.arguments = ["-dc", folder.appendingPathComponent("\(name).gz").path]
-        let pipe = Pipe()
-        process.standardOutput = pipe
-        try process.run()
-        let data = try pipe.fileHandleForReading.readToEnd() ?? Data()
-        process.waitUntilExit()
-        #expect(process.terminationStatus == 0)
-        return Bytes(data)
     }
 
     // MARK: Crashes

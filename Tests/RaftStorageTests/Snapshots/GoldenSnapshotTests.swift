@@ -1,5 +1,6 @@
 import EtcdMessages
 import Foundation
+import GoldenData
 import Primitives
 import SimulatedPlatform
 import Testing
@@ -10,24 +11,8 @@ import Testing
 @Suite struct GoldenSnapshotTests {
     private static let name = "0000000000000002-0000000000000065.snap"
 
-    private static func goldenBytes() throws -> Bytes {
-        let archive = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-            .deletingLastPathComponent()
-            .appendingPathComponent("Golden/3.6.14/golden.etcd.tar.gz").path
-        let process = Process()
-        process.executableURL = URL(fileURLWithPath: "/bin/tar")
-        process.arguments = ["-xzOf", archive, "golden.etcd/member/snap/\(name)"]
-        let pipe = Pipe()
-        process.standardOutput = pipe
-        try process.run()
-        let data = try pipe.fileHandleForReading.readToEnd() ?? Data()
-        process.waitUntilExit()
-        #expect(process.terminationStatus == 0)
-        return Bytes(data)
-    }
-
     @Test func aSnapshotOfARealEtcdIsReadAndReproduced() throws {
-        let bytes = try Self.goldenBytes()
+        let bytes = try Golden.memberFile("snap/\(Self.name)")
         let disk = SimulatedDisk()
         disk.place(bytes, at: "/snap/\(Self.name)")
         let directory = SnapshotDirectory(disk: disk, path: "/snap")

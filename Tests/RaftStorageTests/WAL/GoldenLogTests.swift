@@ -1,6 +1,7 @@
 import Environment
 import EtcdMessages
 import Foundation
+import GoldenData
 import Primitives
 import SimulatedPlatform
 import Testing
@@ -12,18 +13,7 @@ import Testing
     private static let name = "0000000000000000-0000000000000000.wal"
 
     private static func goldenDisk() throws -> (SimulatedDisk, Bytes) {
-        let archive = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-            .deletingLastPathComponent()
-            .appendingPathComponent("Golden/3.6.14/golden.etcd.tar.gz").path
-        let process = Process()
-        process.executableURL = URL(fileURLWithPath: "/bin/tar")
-        process.arguments = ["-xzOf", archive, "golden.etcd/member/wal/\(name)"]
-        let pipe = Pipe()
-        process.standardOutput = pipe
-        try process.run()
-        let data = try pipe.fileHandleForReading.readToEnd() ?? Data()
-        process.waitUntilExit()
-        #expect(process.terminationStatus == 0)
+        let data = try Golden.memberFile("wal/\(name)")
         #expect(data.count == 64_000_000)
         // The rest of the file contains only zeros, and is omitted to save time.
         let bytes = Bytes(data.prefix(1 << 20))

@@ -1,4 +1,5 @@
 import Environment
+import GoldenData
 import Platform
 import Primitives
 import SimulatedPlatform
@@ -186,7 +187,7 @@ extension BoltFile {
 
     @Test func aFileOfARealEtcdIsDefragmented() throws {
         let disk = makeDisk()
-        disk.place(try GoldenFileTests.database(), at: path)
+        disk.place(try Golden.memberFile("snap/db"), at: path)
         let settings = BoltSettings(reservedByteCount: 1 << 30, growthByteCount: 0)
         var file = try BoltFile.open(disk: disk, path: path, settings: settings)
         let contents = try file.contents()

@@ -1,5 +1,6 @@
 import Environment
 import Foundation
+import GoldenData
 import Primitives
 import SimulatedPlatform
 import Testing
@@ -8,41 +9,13 @@ import Testing
 
 /// Files that etcd 3.6.14 created.
 @Suite struct GoldenFileTests {
-    static let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-        .deletingLastPathComponent()
-        .appendingPathComponent("Golden/3.6.14")
-
-    /// Returns the standard output of a program.
-    static func output(of program: String, _ arguments: [String]) throws -> Bytes {
-        let process = Process()
-        process.executableURL = URL(fileURLWithPath: program)
-        process.arguments = arguments
-        let pipe = Pipe()
-        process.standardOutput = pipe
-        try process.run()
-        let data = try pipe.fileHandleForReading.readToEnd() ?? Data()
-        process.waitUntilExit()
-        #expect(process.terminationStatus == 0)
-        return Bytes(data)
-    }
-
-    static func snapshot() throws -> Bytes {
-        try output(of: "/bin/gzip", ["-dc", folder.appendingPathComponent("snapshot.db.gz").path])
-    }
-
-    /// Returns the backend file in the data directory of a killed server.
-    static func database() throws -> Bytes {
-        let archive = folder.appendingPathComponent("golden.etcd.tar.gz").path
-        return try output(of: "/bin/tar", ["-xzOf", archive, "golden.etcd/member/snap/db"])
-    }
-
     static let bucketNames = [
         "alarm", "auth", "authRoles", "authUsers", "cluster", "key", "lease", "members", "members_removed", "meta",
     ]
 
     @Test(arguments: [true, false]) func aFileOfARealEtcdIsReadAndWritten(isSnapshot: Bool) throws {
         let disk = makeDisk()
-        disk.place(try isSnapshot ? Self.snapshot() : Self.database(), at: path)
+        disk.place(try isSnapshot ? Golden.unpacked("3.6.14/snapshot.db.gz") : Golden.memberFile("snap/db"), at: path)
         let settings = BoltSettings(reservedByteCount: 1 << 30, growthByteCount: 0)
         var file = try BoltFile.open(disk: disk, path: path, settings: settings)
         try file.check()
@@ -79,8 +52,8 @@ import Testing
             let revision: Int64
         }
         let status = try JSONDecoder().decode(
-            Status.self, from: Data(contentsOf: Self.folder.appendingPathComponent("snapshot-status.json")))
-        let snapshot = try Self.snapshot()
+            Status.self, from: Data(Golden.json("snapshot-status").encoded()))
+        let snapshot = try Golden.unpacked("3.6.14/snapshot.db.gz")
         #expect(SHA256.digest(Bytes(snapshot.dropLast(32))) == Bytes(snapshot.suffix(32)))
 
         let disk = makeDisk()
