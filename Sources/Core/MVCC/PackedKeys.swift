@@ -41,15 +41,6 @@ struct PackedKeys: Sendable {
         Bytes(bytes[start(of: index)..<Int(ends[index])])
     }
 
-    /// Compares the key at `index` with `key`: negative if it sorts before `key`, 0 if both are equal.
-    func compare(_ index: Int, with key: Bytes) -> Int {
-        unsafe bytes.withUnsafeBytes { all in
-            unsafe key.withUnsafeBytes { other in
-                unsafe compareBytes(UnsafeRawBufferPointer(rebasing: all[start(of: index)..<Int(ends[index])]), other)
-            }
-        }
-    }
-
     /// Returns the index of the first key that does not sort before `key`, and whether it equals `key`.
     func search(_ key: Bytes) -> (index: Int, isFound: Bool) {
         unsafe bytes.withUnsafeBytes { all in

@@ -42,9 +42,6 @@ struct LogPipeline {
 
     var isWriting: Bool { inFlight != nil }
 
-    /// Whether everything that Raft requires to be synced is synced.
-    var isSynced: Bool { inFlight == nil && mark == nil }
-
     /// Returns the last logged state, with a commit index that includes the given entry.
     ///
     /// - Parameter index: Index of a synced and committed entry.
