@@ -65,6 +65,7 @@ import Testing
         #expect(diskError { () throws(DiskError) in _ = try disk.list(path("a")) } == .other(ENOTDIR))
         #expect(diskError { () throws(DiskError) in try disk.makeDirectory(path("a")) } == .exists)
         #expect(diskError { () throws(DiskError) in try disk.makeDirectory(path("a/g")) } == .other(ENOTDIR))
+        #expect(diskError { () throws(DiskError) in try disk.makeDirectory("/proc/x/y") } != nil)
     }
 
     @Test func renamesAndRemovals() throws {

@@ -23,15 +23,19 @@ package final class RealDisk: Disk {
         // Directories are created from the lowest existing parent downwards, because the process may not have access to
         // the directories above it.
         var missing = [path]
+        // Some file systems, such as /proc, report a missing parent although it exists.
+        var hasParent = false
         while let next = missing.last {
             if unsafe mkdir(next, 0o700) == 0 {
                 missing.removeLast()
+                hasParent = true
             } else if errno == EEXIST {
                 guard try status(next)?.isDirectory == true else {
                     throw DiskError(.exists, operation: "mkdir", path: next)
                 }
                 missing.removeLast()
-            } else if errno == ENOENT, let parent = RealDisk.parent(of: next) {
+                hasParent = true
+            } else if errno == ENOENT, !hasParent, let parent = RealDisk.parent(of: next) {
                 missing.append(parent)
             } else {
                 throw DiskError.last("mkdir", next)
