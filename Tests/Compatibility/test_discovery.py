@@ -1,6 +1,7 @@
 """Starts members that find each other through the SRV records of a name server (dnsmasq) or the keys of a real etcd."""
 import contextlib
 import os
+import shutil
 import tempfile
 
 from support.certificates import Authority, credentials
@@ -108,6 +109,10 @@ def test_discovery_service():
         three = [member(f"m{number}", "three") for number in (1, 2, 3)]
         found = start_together(three)
         check("three members find each other by the keys of another etcd", found == [["m1", "m2", "m3"]] * 3, found)
+        three[0].kill()
+        shutil.rmtree(three[0].data)
+        code, log = three[0].failed_start()
+        check("a member that has lost its data is rejected", code == 1 and "has already been bootstrapped" in log, log)
         code, log = member("m4", "three").failed_start()
         check("a fourth member is rejected", code == 1 and "discovery: cluster is full" in log, log)
         waiting = member("m5", "five")
@@ -119,6 +124,14 @@ def test_discovery_service():
         check("a member that waits for others exits with 0 after SIGTERM", code == 0, f"exit code {code}: {waiting.log_tail()}")
         for server in three:
             server.stop()
+
+        port = registry.endpoint.split(":")[1]
+        for number, (token, flags) in enumerate([("{}", ["--discovery-user=u", "--discovery-password=p"]), ("./x/../{}", []),
+                                                 ("{}", [f"--discovery-endpoints=:{port}"]), ("{}", [f"--discovery-endpoints=HTTP://{registry.endpoint}/x"])]):
+            size(f"odd{number}", b"1")
+            odd = member("m7", token.format(f"odd{number}"), *flags).start()
+            check(f"discovery accepts the token {token} with {[flag.split('=')[0] for flag in flags]}", names(odd) == ["m7"], names(odd))
+            odd.stop()
 
         size("secret", b"1")
         for method, fields in (("UserAdd", {"name": b"root", "password": b"pw"}), ("RoleAdd", {"name": b"root"}), ("UserGrantRole", {"user": b"root", "role": b"root"}), ("AuthEnable", {})):

@@ -13,5 +13,6 @@ import Testing
         #expect(cluster.description == " a=http://a:1,a=http://a:2,a=http://a:3,b=http://b:1")
         #expect(!cluster.hasDuplicateURL)
         #expect(try InitialCluster(parsing: "a=http://a:1,b=http://a:1").hasDuplicateURL)
+        #expect(try InitialCluster(parsing: "a=http://a:1,b=http://a:1#").hasDuplicateURL)
     }
 }

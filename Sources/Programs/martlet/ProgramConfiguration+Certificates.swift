@@ -181,7 +181,9 @@ extension ProgramConfiguration {
         files.authorities = flags.text("discovery-cacert")
         files.trustsAllServers = flags.boolean("discovery-insecure-skip-tls-verify")
         let endpoint = flags.words("discovery-endpoints").first ?? ""
-        let areGiven = !files.isEmpty || !files.authorities.isEmpty || !flags.boolean("discovery-insecure-transport")
+        let areGiven =
+            !files.isEmpty || !files.authorities.isEmpty || files.trustsAllServers
+            || !flags.boolean("discovery-insecure-transport")
         return endpoint.hasPrefix("https://") || !endpoint.contains("://") && areGiven ? files : nil
     }
 }

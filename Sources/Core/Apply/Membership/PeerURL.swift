@@ -21,7 +21,9 @@ package struct PeerURL: Equatable, Sendable {
             let (hierarchy, _) = Self.cut(afterScheme, at: UInt8(ascii: "?"))
             let rest = afterScheme[hierarchy.endIndex...]
             guard let authority = Self.authority(hierarchy) else { return nil }
-            self.text = scheme + Bytes(text: "://") + authority + rest + (fragment.map { Bytes(text: "#") + $0 } ?? [])
+            // Go omits an empty fragment.
+            let end = fragment.map { $0.isEmpty ? [] : Bytes(text: "#") + $0 } ?? []
+            self.text = scheme + Bytes(text: "://") + authority + rest + end
         case "unix", "unixs":
             guard Self.isWellEscaped(Self.cut(afterScheme, at: UInt8(ascii: "?")).before) else { return nil }
             self.text = scheme + trimmed[colon...]

@@ -7,9 +7,9 @@ internal import Primitives
 /// `server/config/config.go`; `server/etcdserver/bootstrap.go`).
 ///
 /// ```
-///  listing ─┬─> joining ──────────────────────> finished
-///           └─> founding ─┬───────────────────────^
-///                         └─> registering ────────^
+///  listing ─┬─> joining ───────────────────┬─> finished
+///           ├──────────────────> founding ─┘
+///           └─> registering ────────^
 /// ```
 /// The shell executes the request of each `Step`, and passes the response to `advance`. It can stop at any time,
 /// because nothing is written to the disk.
@@ -128,22 +128,24 @@ package struct Bootstrap {
         try cluster.checkContains(node.name)
         if !isExisting { try cluster.checkAdvertised(peerURLs, by: node.name, URLComparison(evaluation)) }
         try cluster.checkDuplicates()
-        return isExisting ? .joining(cluster) : .founding(cluster)
+        if isExisting { return .joining(cluster) }
+        guard case .registry(let token) = source else { return .founding(cluster) }
+        return .registering(ClusterRegistry(token: token, id: ownID(in: cluster), description: cluster.description))
+    }
+
+    private func ownID(in cluster: InitialCluster) -> MemberID {
+        guard let own = cluster.initialMembers.first(where: { $0.name == node.name }) else {
+            unreachable("the cluster contains this member")
+        }
+        return MemberID(
+            peerURLs: own.peerURLs.map { Bytes(text: $0) }, clusterToken: Bytes(text: node.clusterToken),
+            unixSeconds: nil)
     }
 
     private func found(_ cluster: InitialCluster, _ node: inout NodeSettings, _ evaluation: Evaluation)
         throws(BootstrapError) -> Phase
     {
-        guard let own = cluster.initialMembers.first(where: { $0.name == node.name }) else {
-            unreachable("the cluster contains this member")
-        }
-        let id = MemberID(
-            peerURLs: own.peerURLs.map { Bytes(text: $0) }, clusterToken: Bytes(text: node.clusterToken),
-            unixSeconds: nil)
-        try RunningCluster(evaluation: evaluation).checkIsNew(id, at: cluster.urls(except: node.name))
-        if case .registry(let token) = source {
-            return .registering(ClusterRegistry(token: token, id: id, description: cluster.description))
-        }
+        try RunningCluster(evaluation: evaluation).checkIsNew(ownID(in: cluster), at: cluster.urls(except: node.name))
         node.clusterStart = .newCluster(cluster.initialMembers)
         return .finished
     }
@@ -156,11 +158,11 @@ package struct Bootstrap {
             return request
         case .complete(let cluster):
             if cluster.hasDuplicateURL { throw BootstrapError("discovery cluster \(cluster) has duplicate url") }
-            guard cluster.urls(of: node.name) != nil else {
+            guard (try? cluster.checkContains(node.name)) != nil else {
                 throw BootstrapError("discovery cluster \(cluster) has no member \(GoText.quoted(node.name))")
             }
-            node.clusterStart = .newCluster(cluster.initialMembers)
-            phase = .finished
+            // etcd omits the check of this phase, so a member that has lost its data can vote again.
+            phase = .founding(cluster)
             return nil
         }
     }

@@ -124,8 +124,12 @@ struct ClusterRegistry {
         return .request(.pause(nanoseconds: seconds * 1_000_000_000))
     }
 
+    /// Joins the parts of a key like Go's `path.Join`.
     private func key(_ rest: String) -> Bytes {
-        let parts = ["_etcd", "registry"] + token.split(separator: "/").map(String.init) + [rest]
+        var parts: [Substring] = []
+        for part in "_etcd/registry/\(token)/\(rest)".split(separator: "/") where part != "." {
+            if part == ".." { _ = parts.popLast() } else { parts.append(part) }
+        }
         return Bytes(text: "/" + parts.joined(separator: "/"))
     }
 

@@ -47,7 +47,7 @@ package struct InitialCluster: Equatable, CustomStringConvertible {
 
     /// True if a URL occurs twice.
     package var hasDuplicateURL: Bool {
-        let urls = members.flatMap(\.urls).map(\.text)
+        let urls = initialMembers.flatMap(\.peerURLs)
         return Set(urls).count < urls.count
     }
 

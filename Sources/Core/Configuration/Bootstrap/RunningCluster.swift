@@ -56,10 +56,11 @@ struct RunningCluster {
 
     /// Rejects a new cluster if this member has already served in it: its data must have been lost.
     func checkIsNew(_ id: MemberID, at urls: [String]) throws(BootstrapError) {
-        guard let found = members(at: urls, isExpected: false),
-            found.members.contains(where: { $0.id == id && !$0.clientURLs.isEmpty }),
-            !Canary.lostMembersFoundAgain.isChosen
-        else { return }
+        // A member that responds may itself have missed that start.
+        let hasServed = urls.contains { url in
+            members(at: [url], isExpected: false)?.members.contains { $0.id == id && !$0.clientURLs.isEmpty } == true
+        }
+        guard hasServed, !Canary.lostMembersFoundAgain.isChosen else { return }
         reached(.bootstrapRejectedLostMember)
         throw BootstrapError("member \(id) has already been bootstrapped")
     }

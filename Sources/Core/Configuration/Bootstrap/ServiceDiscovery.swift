@@ -88,7 +88,7 @@ struct ServiceDiscovery {
     /// Returns the first address of a host with a port. Like Go, it prefers IPv4.
     private func address(_ host: String, _ port: String) throws(BootstrapError) -> String {
         let addresses = try evaluation.addresses(of: host, waits: false)
-        return joined(addresses.first { !$0.contains(":") } ?? addresses[0], port)
+        return joined(addresses.first { !$0.contains(":") } ?? addresses[0], Int(port).map(String.init) ?? port)
     }
 
     private func joined(_ host: String, _ port: String) -> String {

@@ -36,6 +36,8 @@ package final class EtcdClient {
         request.name = Bytes(text: user)
         request.password = Bytes(text: password)
         let result = call("/etcdserverpb.Auth/Authenticate", request, returning: AuthenticateResponse.self)
+        // Like etcd's client, continue without a token if the server needs none.
+        if case .failure(.authNotEnabled) = result { return }
         channel.metadata = [GRPCMetadataEntry("token", try result.get().token.text)]
     }
 

@@ -41,8 +41,11 @@ final class EtcdRegistryStore {
         if text.hasPrefix("unix") {
             throw BootstrapError("--discovery-endpoints: \(endpoint) is not supported: this version requires TCP")
         }
-        for scheme in ["http://", "https://"] where text.hasPrefix(scheme) { text.removeFirst(scheme.count) }
-        if text.hasSuffix("/") { text.removeLast() }
+        for scheme in ["http://", "https://"] where text.lowercased().hasPrefix(scheme) {
+            text.removeFirst(scheme.count)
+        }
+        // etcd's client ignores a path, and dials the local system if the host is empty.
+        text = (text.hasPrefix(":") ? "localhost" : "") + text.prefix { $0 != "/" }
         do throws(NetworkError) {
             return try ListenAddress(parsing: text)
         } catch {

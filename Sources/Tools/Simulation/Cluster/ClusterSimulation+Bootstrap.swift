@@ -4,13 +4,15 @@ internal import Environment
 internal import EtcdMessages
 internal import HTTPMessages
 internal import Node
+internal import PeerProtocol
 internal import Primitives
 internal import Raft
 
 /// Processes without data, which run `Bootstrap` before they open their disks. The rules:
 ///
 /// * The founders of a cluster agree on its members, and a member that joins takes the ID that the cluster gave it.
-/// * A member that has lost its data is rejected by every member that knows of its earlier start.
+/// * A member that has lost its data is rejected by every member that knows of its earlier start. A founder
+///   contacts all other founders.
 extension ClusterSimulation {
     /// A process that runs `Bootstrap`.
     final class Starter {
@@ -19,6 +21,8 @@ extension ClusterSimulation {
         let host: SimulatedHost?
         /// The member whose data that second process lacks, and whether a member that knows its start has responded.
         var lost: (id: MemberID, isKnown: Bool)?
+        /// The URLs to which it has sent requests.
+        var contacted = Set<String>()
         /// The time of the next step, and the response that arrives then.
         var time: UInt64
         var response: BootstrapResponse?
@@ -37,10 +41,7 @@ extension ClusterSimulation {
         host.restartTime = nil
         guard !starters.contains(where: { $0.host === host }) else { return }
         guard let id = host.addedID else {
-            let list = initialMembers.map { "\($0.name)=\($0.peerURLs[0])" }.joined(separator: ",")
-            let token = nodeSettings(of: host).clusterToken
-            let source: Bootstrap.Source = settings.usesRegistry > 0 ? .registry(token: token) : .members(list)
-            return starters.append(Starter(bootstrap(host, source, isExisting: false), host: host, time: now))
+            return starters.append(Starter(bootstrap(host, founders(host), isExisting: false), host: host, time: now))
         }
         // The operator takes the flags from a current list of members.
         guard let cluster = newestMember?.node.applier.cluster, cluster.member(id) != nil else {
@@ -58,13 +59,15 @@ extension ClusterSimulation {
         else { return }
         // A founder's flags normally stay as they were.
         let isExisting = host.addedID != nil || chance.below(2) == 0
-        let source =
-            isExisting
-            ? list(cluster, own: host.id, host)
-            : .members(initialMembers.map { "\($0.name)=\($0.peerURLs[0])" }.joined(separator: ","))
+        let source = isExisting ? list(cluster, own: host.id, host) : founders(host)
         let starter = Starter(bootstrap(host, source, isExisting: isExisting), host: nil, time: now)
         starter.lost = (host.id, false)
         starters.append(starter)
+    }
+
+    private func founders(_ host: SimulatedHost) -> Bootstrap.Source {
+        if settings.usesRegistry > 0 { return .registry(token: nodeSettings(of: host).clusterToken) }
+        return .members(initialMembers.map { "\($0.name)=\($0.peerURLs[0])" }.joined(separator: ","))
     }
 
     private func list(_ cluster: Cluster, own id: MemberID, _ host: SimulatedHost) -> Bootstrap.Source {
@@ -101,12 +104,10 @@ extension ClusterSimulation {
         starter.response = .failed("i/o timeout")
         switch request {
         case .get(let url, let path, let timeout):
+            starter.contacted.insert(url)
             guard let index = hosts.firstIndex(where: { $0.peerURL.text == url && $0.isUp }) else { return }
             starter.time = now + timeout
             guard !isLost, !hosts[index].isPaused(at: now), let member = hosts[index].member else { return }
-            if path == "/members", let id = starter.lost?.id, member.isRunning {
-                starter.lost?.isKnown = member.node.applier.cluster.member(id)?.clientURLs.isEmpty == false
-            }
             let number = takeToken().rawValue
             starter.requestNumber = number
             hosts[index].wake(now: now)
@@ -131,6 +132,10 @@ extension ClusterSimulation {
     func continueBootstrap(_ number: UInt64, _ response: HTTPResponse) -> Bool {
         guard let starter = starters.first(where: { $0.requestNumber == number }) else { return false }
         starter.response = .http(response)
+        let members = PeerReports.readMembers(response.body) ?? []
+        if members.contains(where: { $0.id == starter.lost?.id && !$0.clientURLs.isEmpty }) {
+            starter.lost?.isKnown = true
+        }
         starter.time = min(starter.time, now + 1_000_000)
         return true
     }
@@ -138,7 +143,12 @@ extension ClusterSimulation {
     private func finish(_ starter: Starter, _ result: Result<NodeSettings, BootstrapError>) throws(SimulationFailure) {
         trace.add("bootstrapped", [now], "\(starter.host?.name ?? "a second process"): \(result.map(\.clusterStart))")
         guard let host = starter.host else {
-            guard let (id, isKnown) = starter.lost, isKnown, case .success = result else { return }
+            guard let (id, isKnown) = starter.lost, case .success(let node) = result else { return }
+            var hasSkippedFounder = false
+            if case .newCluster(let members) = node.clusterStart {
+                hasSkippedFounder = starter.contacted.count < members.count - 1
+            }
+            guard isKnown || hasSkippedFounder else { return }
             throw SimulationFailure("member \(id) starts again without its data")
         }
         switch result.map(\.clusterStart) {
