@@ -5,7 +5,8 @@ import Testing
 
 @Suite struct AdmissionTests {
     /// There is room for four lists, and for 16 waiting ones.
-    private let admission = Admission(capacity: 64 * Admission.callByteCount) { _, _ in }
+    private let admission = Admission(
+        capacity: 64 * Admission.callByteCount, proposedByteCount: { 0 }, report: { _, _ in })
 
     /// Leaves room for one list.
     init() throws {
@@ -31,6 +32,16 @@ import Testing
             admission.end(request.call)
         }
         #expect(order == [11, 12, 1, 13, 14, 2, 15, 16, 3])
+    }
+
+    @Test func writesWaitForTheProposalsOfCancelledCalls() throws {
+        var proposedByteCount = 1 << 20
+        let admission = Admission(capacity: 4 << 20, proposedByteCount: { proposedByteCount }, report: { _, _ in })
+        #expect(try !admission.admit(call(1), .put, RawSpan(), byteCount: 0, now: 0) { "a" })
+        #expect(try admission.admit(call(2), .range, RawSpan(), byteCount: 0, now: 0) { "a" })
+        #expect(admission.nextDeadline > 0 && admission.next() == nil)
+        proposedByteCount -= 1
+        #expect(admission.nextDeadline == 0 && admission.next()?.call == call(1))
     }
 
     @Test func aFullQueueRejectsOnlyTheClientThatFillsIt() throws {

@@ -38,3 +38,16 @@ def test_other_users_keep_their_share(front_ends, monkeypatch):
             assert wait_until(lambda: "user name is empty" in reader.rejection("KV/Range", key=b"z"))
             token = reader.call("Auth/Authenticate", name=b"root", password=b"root")["token"].decode()
             assert b"\x0a\x01z" in reader.unary(RANGE, b"\x0a\x01z", metadata=[("token", token)])[2]
+
+
+def test_large_requests_of_a_stranger_do_not_reach_the_log():
+    with Server(flags=["--bcrypt-cost", "4"]) as server, server.client() as client:
+        client.call("Auth/UserAdd", name=b"root", password=b"r")
+        client.call("Auth/UserGrantRole", user=b"root", role=b"root")
+        client.call("Auth/AuthEnable")
+        before = server.metric("etcd_server_proposals_committed_total")
+        # The first field of each request is a key or a name.
+        request = encode("etcdserverpb.PutRequest", {"key": b"k" * 20_000})
+        for path in ("/v3lockpb.Lock/Unlock", "/etcdserverpb.KV/Put", "/etcdserverpb.Auth/RoleDelete"):
+            assert "user name is empty" in client.unary(path, request)[1]
+        assert server.metric("etcd_server_proposals_committed_total") == before

@@ -30,6 +30,31 @@ import Testing
 
     // MARK: Limits
 
+    @Test func pendingProposalsAreLimitedAndSmallOnesHaveMoreRoom() throws {
+        var settings = TestMember.settings
+        settings.maxPendingByteCount = 50_000
+        let member = try TestMember.ready(settings: settings)
+        func acceptedCount(of key: String) -> Int { (0..<20).count { _ in !member.hasResponse(member.put(key)) } }
+        let (large, small) = (String(repeating: "k", count: 20_000), String(repeating: "k", count: 10_000))
+        #expect(acceptedCount(of: large) == 3 && acceptedCount(of: small) == 4)
+        #expect(member.reply(to: member.put("k")) == .failure(.tooManyRequests))
+        while !member.logJobs.isEmpty { member.runLog() }
+        #expect(member.node.proposals.pendingByteCount == 0 && acceptedCount(of: large) == 3)
+    }
+
+    @Test func largeEntriesCauseAnEarlySnapshotRecord() throws {
+        var settings = TestMember.settings
+        settings.snapshotByteCount = 25_000
+        let member = try TestMember.ready(settings: settings)
+        var recordCount = 0
+        member.onEffect = { if case .log(.snapshotRecord) = $0 { recordCount += 1 } }
+        for number in 1...7 {
+            member.put(String(repeating: "k", count: 10_000))
+            member.commit()
+            #expect(recordCount == number / 3)
+        }
+    }
+
     @Test func proposalsAreRejectedIfCommitsLagBehind() throws {
         var settings = TestMember.settings
         settings.commitChangeCount = 1

@@ -66,7 +66,9 @@ package final class EtcdServices: CallHandler {
         self.settings = settings
         leaders = LeaderMonitor(electionTimeoutNanoseconds: node.settings.electionTimeoutNanoseconds)
         leaderless = LeaderlessRequests(timeoutNanoseconds: node.settings.requestTimeoutNanoseconds)
-        admission = Admission(capacity: settings.capacityByteCount, report: settings.reportOverload)
+        admission = Admission(
+            capacity: settings.capacityByteCount, proposedByteCount: { node.proposals.pendingByteCount },
+            report: settings.reportOverload)
         responder = Responder(
             node: node, transports: transports, acceptsCommonNames: settings.acceptsCommonNames, post: post)
         audit = settings.audit.map { [responder] in

@@ -37,6 +37,9 @@ package struct NodeSettings: Sendable {
     package var advancesFirstElection = true
     /// `--snapshot-count`: number of entries applied between two snapshot records.
     package var snapshotEntryCount: UInt64 = 10_000
+    /// Size in bytes of the applied entries that causes an earlier snapshot record. A start loads all entries after the
+    /// last record, and 10,000 of them can have 15 GB.
+    package var snapshotByteCount = 128 << 20
     /// `--snapshot-catchup-entries`: number of applied entries that Raft's log keeps in memory for slow followers.
     package var snapshotCatchUpEntryCount: UInt64 = 5_000
     /// Maximum number of bytes of the log in memory, for slow followers. etcd has no such limit.
@@ -53,6 +56,8 @@ package struct NodeSettings: Sendable {
     package var commitByteCount = 64 << 20
     /// Number of full frozen tables that may wait for the backend commit before proposals are rejected.
     package var maxFrozenTableCount = 8
+    /// Total size in bytes of the member's pending proposals, above which large ones of clients are rejected.
+    package var maxPendingByteCount = 128 << 20
     /// `--max-request-bytes`: maximum size of a proposal.
     package var maxRequestByteCount = Limits.maxRequestByteCount
     /// `--quota-backend-bytes`; 0 for 2 GiB, negative for no quota.
@@ -140,7 +145,7 @@ package struct NodeSettings: Sendable {
 
     var watchSettings: WatchSettings {
         var settings = watches
-        settings.maxLogByteCount = responses.maxByteCount / 2
+        settings.maxLogByteCount = min(settings.maxLogByteCount, responses.maxByteCount / 2)
         settings.fragmentByteCount = maxRequestByteCount + Limits.gRPCOverheadByteCount
         return settings
     }

@@ -124,6 +124,8 @@ extension ProgramConfiguration {
         server.frontEndCount = max(1, frontEndCount)
         let capacity = try number("overload-capacity-bytes")
         server.services.capacityByteCount = capacity > 0 ? capacity : .max
+        // Admitted writes must fit.
+        server.node.maxPendingByteCount = max(server.node.maxPendingByteCount, server.services.capacityByteCount / 2)
         server.prefixMetricsDepth = UInt32(try number("prefix-metrics-depth", max: 16))
         server.node.space.countsUsedSpace = flags.boolean("quota-counts-used-space")
         server.node.space.reservePercent = try number("quota-reserve-percent", max: 50)

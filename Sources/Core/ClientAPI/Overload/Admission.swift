@@ -52,7 +52,7 @@ package final class Admission {
         private static let minRunningCount = 4
 
         var queue: FairQueue
-        private let capacity: Int
+        let capacity: Int
         private(set) var runningCost = 0
 
         init(_ kind: Kind, memberCapacity: Int) {
@@ -93,6 +93,7 @@ package final class Admission {
     private var lanes: [Lane]
     /// By `CallID.arrayIndex`.
     private var running: [RunningRequest?] = []
+    private let proposedByteCount: () -> Int
     private let report: (_ client: String, _ totalCount: Int) -> Void
     /// Earliest time of the next report, in nanoseconds of the monotonic clock.
     private var nextReport: UInt64 = 0
@@ -100,14 +101,21 @@ package final class Admission {
 
     /// - Parameters:
     ///   - capacity: Total cost of the running lists, from which the other limits are derived.
+    ///   - proposedByteCount: Returns the size of the member's pending proposals in bytes.
     ///   - report: Receives the client of a rejected request, at most once per second.
-    init(capacity: Int, report: @escaping (String, Int) -> Void) {
+    init(capacity: Int, proposedByteCount: @escaping () -> Int, report: @escaping (String, Int) -> Void) {
+        self.proposedByteCount = proposedByteCount
         self.report = report
         lanes = Kind.allCases.map { Lane($0, memberCapacity: capacity) }
     }
 
     package var waitingCount: Int { lanes.indices.reduce(0) { $0 + lanes[$1].queue.count } }
     package var runningCost: Int { lanes.reduce(0) { $0 + $1.runningCost } }
+
+    /// A cancelled write is no longer running, but its proposal needs memory until it is applied.
+    private func hasRoom(in lane: Int) -> Bool {
+        lanes[lane].hasRoom && (lane != Kind.write.rawValue || proposedByteCount() < lanes[lane].capacity)
+    }
 
     private func isRunning(_ call: CallID) -> Bool {
         call.arrayIndex < running.count && running[call.arrayIndex]?.call == call
@@ -127,7 +135,7 @@ package final class Admission {
         if isRunning(call) { return true }
         let cost = Self.callByteCount + message.byteCount + byteCount
         let lane = Kind(method, byteCount: byteCount, isReadOnlyTxn: isReadOnlyTxn).rawValue
-        if lanes[lane].hasRoom, lanes[lane].queue.count == 0 {
+        if hasRoom(in: lane), lanes[lane].queue.count == 0 {
             start(call, in: lane, cost: cost)
             return true
         }
@@ -161,7 +169,7 @@ package final class Admission {
 
     /// Admits and returns the next waiting request; nil if there is no room for any.
     func next() -> FairQueue.Request? {
-        for lane in lanes.indices where lanes[lane].hasRoom {
+        for lane in lanes.indices where hasRoom(in: lane) {
             guard let request = lanes[lane].queue.next() else { continue }
             start(request.call, in: lane, cost: request.cost)
             return request
@@ -183,7 +191,10 @@ package final class Admission {
     /// Time at which `next` or `nextExpired` has a result, in nanoseconds of the monotonic clock.
     var nextDeadline: UInt64 {
         if waitingCount == 0 { return .max }
-        return lanes.compactMap { lane in lane.queue.oldest.map { lane.hasRoom ? 0 : $0.deadline } }.min() ?? .max
+        let deadlines = lanes.indices.compactMap { lane in
+            lanes[lane].queue.oldest.map { hasRoom(in: lane) ? 0 : $0.deadline }
+        }
+        return deadlines.min() ?? .max
     }
 
     private func countRejection(of request: FairQueue.Request, now: UInt64) {

@@ -10,6 +10,10 @@ internal import Store
 /// Some etcd releases execute entries that current ones reject (`docs/internals/apply-rules.md`). Such an entry would
 /// make the members of a mixed cluster diverge, so this member rejects the request without proposing it.
 package final class ClientProposals {
+    /// Sizes in bytes of a proposal and of all pending ones, above which the request of a stranger is rejected at once.
+    /// etcd writes it to the log first, where a flood fills the disk and delays the requests of users.
+    private static let maxStrangerByteCounts = (proposal: 16 << 10, pending: 1 << 20)
+
     private let state: NodeState
     private let proposals: Proposals
     private let reads: Reads
@@ -27,6 +31,7 @@ package final class ClientProposals {
     {
         do throws(EtcdError) {
             try state.check(.operation(operation), at: .proposal, sender)
+            if isExcess(proposal, from: sender) { try state.check(.operation(operation), sender) }
         } catch {
             return state.reject(token, error)
         }
@@ -41,6 +46,13 @@ package final class ClientProposals {
             }
             state.reject(token, error)
         }
+    }
+
+    /// Returns whether the sender is no user, and the proposal would exceed the room for strangers.
+    private func isExcess(_ proposal: Proposal, from sender: Sender) -> Bool {
+        let (auth, byteCount, limits) = (state.applier.auth, proposal.payload.count, Self.maxStrangerByteCounts)
+        return auth.isEnabled && (byteCount > limits.proposal || proposals.pendingByteCount > limits.pending)
+            && byteCount <= state.settings.maxRequestByteCount && (try? auth.credentials(of: sender))?.username == []
     }
 
     /// Returns true if the response to a permitted write would not fit. The client then knows that nothing has changed.

@@ -41,6 +41,8 @@ package final class Proposals: Component {
     /// Maximum number and size in bytes of proposals that wait for a leader. Further ones are rejected.
     static let maxHeldCount = Int(Limits.maxApplyLag)
     static let maxHeldByteCount = 64 << 20
+    /// Maximum size in bytes of a proposal that may exceed `NodeSettings.maxPendingByteCount`.
+    private static let smallByteCount = 16 << 10
 
     init(_ state: NodeState, leadership: Leadership, backend: Backend) {
         self.state = state
@@ -50,6 +52,9 @@ package final class Proposals: Component {
 
     /// Number of proposals that wait to be applied, including the member's own.
     package var pendingCount: Int { pending.count }
+
+    /// Their approximate size in bytes. A proposal remains after its client has cancelled the call.
+    package var pendingByteCount: Int { pending.byteCount }
 
     /// Request ID of the latest proposal of this member.
     package var lastRequestID: UInt64 { state.requestIDs.last }
@@ -131,12 +136,21 @@ package final class Proposals: Component {
         header.authRevision = credentials.authRevision
         let data = ProposalEncoder.entry(field: proposal.field.rawValue, payload: proposal.payload, header: header)
         guard data.count <= state.settings.maxRequestByteCount else { throw .requestTooLarge }
+        if case .client = waiter { try checkRoom(forByteCount: data.count) }
         do throws(Raft.ProposalError) {
             _ = try state.raft.propose(type: .normal, data: data)
         } catch {
             try hold(header.id, data, error)
         }
-        pending.add(header.id, waiter, deadline: state.requestDeadline)
+        pending.add(header.id, waiter, byteCount: data.count, deadline: state.requestDeadline)
+    }
+
+    /// Limits the memory of clients' proposals while the disk is slower than the clients. Small proposals have twice
+    /// the room, so that large ones cannot exclude leases and locks.
+    private func checkRoom(forByteCount byteCount: Int) throws(EtcdError) {
+        let share = byteCount > Self.smallByteCount ? 1 : 2
+        guard pending.byteCount / share >= state.settings.maxPendingByteCount else { return }
+        throw .tooManyRequests
     }
 
     /// Holds a proposal if there is no leader. Throws if Raft rejected it for another reason.
@@ -227,6 +241,7 @@ package final class Proposals: Component {
 struct PendingProposals {
     private struct Entry {
         var waiter: Proposals.Waiter
+        let byteCount: Int
         var deadline: UInt64
     }
 
@@ -237,7 +252,12 @@ struct PendingProposals {
         var deadline: UInt64
     }
 
+    /// Approximate memory of a proposal in bytes, in addition to its data.
+    private static let overheadByteCount = 256
+
     private var entries: [UInt64: Entry] = [:]
+    /// Approximate memory of all proposals in bytes.
+    private(set) var byteCount = 0
     /// Request IDs in the order of their deadlines. All proposals have the same timeout, so this is also the order of
     /// their arrival. Applied proposals are removed once they are the first.
     private var queue: Deque<UInt64> = []
@@ -247,8 +267,10 @@ struct PendingProposals {
     var count: Int { entries.count }
 
     /// - Parameter deadline: In nanoseconds of the monotonic clock; not earlier than those added before.
-    mutating func add(_ requestID: UInt64, _ waiter: Proposals.Waiter, deadline: UInt64) {
-        entries[requestID] = Entry(waiter: waiter, deadline: deadline)
+    mutating func add(_ requestID: UInt64, _ waiter: Proposals.Waiter, byteCount: Int, deadline: UInt64) {
+        let entry = Entry(waiter: waiter, byteCount: byteCount + Self.overheadByteCount, deadline: deadline)
+        entries[requestID] = entry
+        self.byteCount += entry.byteCount
         queue.append(requestID)
         earliestDeadline = min(earliestDeadline, deadline)
     }
@@ -259,9 +281,11 @@ struct PendingProposals {
     /// Removes and returns the waiter of a proposal; nil if there is none.
     mutating func take(_ requestID: UInt64) -> Proposals.Waiter? {
         guard let entry = entries.removeValue(forKey: requestID) else { return nil }
+        byteCount -= entry.byteCount
         // Most proposals are applied in the order of their arrival.
         if queue.first == requestID { queue.removeFirst() }
         if entries.isEmpty {
+            assertAlways(byteCount == 0, "only pending proposals have memory")
             queue.removeAll(keepingCapacity: true)
             earliestDeadline = .max
         }
@@ -288,6 +312,7 @@ struct PendingProposals {
                 } else {
                     expired.append(Expired(requestID: requestID, waiter: entry.waiter, deadline: entry.deadline))
                     entries[requestID] = nil
+                    byteCount -= entry.byteCount
                 }
             }
             queue.removeFirst()

@@ -141,6 +141,7 @@ final class Replication: Component {
             state.raft.adopt(configuration)
             peers.membersChanged()
         }
+        snapshotRecords.applied(entry)
         if outcome.forcesSnapshot { snapshotRecords.forcedIndex = LogIndex(entry.index) }
         if outcome.operation == .clusterVersionSet || outcome.operation == .oldPut { versions.stopIfOlderThanCluster() }
         if let error = outcome.reasonForSkipping(entry) {

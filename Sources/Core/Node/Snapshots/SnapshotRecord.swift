@@ -166,6 +166,10 @@ final class SnapshotRecords: Component {
     private(set) var isWriting = false
     /// Index of an entry that requires a snapshot at once (`ApplyOutcome.forcesSnapshot`).
     var forcedIndex: LogIndex?
+    /// Size in bytes of the entries that were applied since the last record or the start, and the index of the entry
+    /// with which it has reached `NodeSettings.snapshotByteCount`.
+    private var appliedByteCount = 0
+    private var fullIndex: LogIndex?
 
     init(_ state: NodeState, lastIndex: LogIndex, forcedIndex: LogIndex?) {
         self.state = state
@@ -174,6 +178,12 @@ final class SnapshotRecords: Component {
     }
 
     var isForced: Bool { forcedIndex != nil }
+
+    /// Counts an applied entry.
+    func applied(_ entry: RaftEntry) {
+        appliedByteCount += entry.data?.count ?? 0
+        if fullIndex == nil, appliedByteCount >= state.settings.snapshotByteCount { fullIndex = LogIndex(entry.index) }
+    }
 
     /// Handles a record that has been written and synced.
     func written() {
@@ -207,11 +217,12 @@ final class SnapshotRecords: Component {
 
     private var isNeeded: Bool {
         if let forcedIndex, state.store.committedIndex >= forcedIndex { return true }
+        if let fullIndex, state.store.committedIndex >= fullIndex { return true }
         return state.store.committedIndex.rawValue - lastIndex.rawValue >= state.settings.snapshotEntryCount
     }
 
     private func recorded(_ index: LogIndex) {
-        lastIndex = index
+        (lastIndex, appliedByteCount, fullIndex) = (index, 0, nil)
         if let forced = forcedIndex, forced <= index { forcedIndex = nil }
     }
 

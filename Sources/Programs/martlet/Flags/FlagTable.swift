@@ -32,7 +32,7 @@ enum FlagTable {
         Flag("wal-dir", .text, "", "Path to a separate directory for the write-ahead log."),
         Flag(
             "snapshot-count", .integer(.uint64), "10000",
-            "Number of applied entries between two snapshot records in the log.",
+            "Maximum number of applied entries between two snapshot records in the log.",
             deprecation: "--snapshot-count is deprecated in 3.6 and will be decommissioned in 3.7."),
         Flag(
             "snapshot-catchup-entries", .integer(.uint64), "5000",
