@@ -111,6 +111,8 @@
     case expiredLeaseRenewed
     /// A restart loses the checkpointed time to live of a lease (etcd 13491, 17132).
     case leaseCheckpointLost
+    /// A follower lists the keys of a lease before it has applied all committed entries.
+    case leaseKeysOutdated
     /// A client receives a lock although another one has it.
     case locksShared
 

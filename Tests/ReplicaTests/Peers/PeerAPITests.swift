@@ -150,9 +150,9 @@ import Testing
         #expect(member.requests.last?.0 == "time 3 true")
         time.ttl = 5
         time.grantedTTL = 9
-        time.header = ResponseHeader()
         var outer = LeaseInternalResponse()
         outer.leaseTimeToLiveResponse = time
+        outer.leaseTimeToLiveResponse?.header = ResponseHeader()
         #expect(timeToLive(reply(time)) == "200 \(outer.encoded().text)")
         #expect(timeToLive(.failure(.timeout)).hasPrefix("408 waiting for node to catch up"))
     }

@@ -89,6 +89,11 @@ final class LeaseLists: Component {
         self.state = state
     }
 
+    /// Returns the length of a lease's list of keys for `respond`. A long key counts once for each KiB.
+    static func count(of lease: Lease) -> Int {
+        lease.keyCount > maxShortCount ? lease.keyCount : lease.unorderedKeys.reduce(0) { $0 + 1 + $1.count >> 10 }
+    }
+
     /// Responds to a request with a list, or with `timeout` if its job cannot start in time.
     ///
     /// - Parameter count: The number of leases and keys that the source and the sort visit at most.

@@ -100,7 +100,7 @@ package final class LeaseKeeper: Component {
         let request = request(LeaseID(message.id), .timeToLive(keys: message.keys), token)
         guard message.keys, state.applier.auth.isEnabled else { return route(request) }
         // The check takes time for each key, so it waits for its turn like the list.
-        lists.respond(token, count: state.applier.leases.lease(request.id)?.keyCount ?? 0) { [unowned self] in
+        lists.respond(token, count: listCount(of: request.id)) { [unowned self] in
             if permits(.leaseTimeToLive(message), sender, token) { route(request) }
             return nil
         }
@@ -160,9 +160,14 @@ package final class LeaseKeeper: Component {
     }
 
     private func serveAfterCommittedEntries(_ request: Request) {
+        afterCommittedEntries(request) { [unowned self] in serve(request) }
+    }
+
+    /// Continues a request once all committed entries are applied. It starts again if the leader changes.
+    private func afterCommittedEntries(_ request: Request, _ action: @escaping () -> Void) {
         reads.afterCommittedEntries(for: request.token, deadline: request.deadline) { [unowned self] result in
             switch result {
-            case .success: serve(request)
+            case .success: action()
             case .failure(.leaderChanged): forward(request)
             case .failure(.timeout): state.reject(request.token, state.hasLeader ? .timeout : .noLeader)
             }
@@ -176,10 +181,9 @@ package final class LeaseKeeper: Component {
         let kind: PeerRequest.Kind
         switch request.kind {
         case .renewal: kind = .renewLease(request.id)
-        case .timeToLive(let wantsKeys):
+        case .timeToLive:
             var message = LeaseTimeToLiveRequest()
             message.id = request.id.rawValue
-            message.keys = wantsKeys
             kind = .leaseTimeToLive(message)
         }
         leaderRequests.forward(kind, request.token, deadline: request.deadline) { [unowned self] outcome in
@@ -188,13 +192,32 @@ package final class LeaseKeeper: Component {
             case .response(.success(.leaseRenewed(let ttlSeconds))): respondRenewal(request, ttlSeconds: ttlSeconds)
             case .response(.success(.leaseTimeToLive(var response))):
                 response.header = nil
-                state.respond(request.token, response)
+                if request.kind == .timeToLive(keys: true) {
+                    respond(request, addingKeysTo: response)
+                } else {
+                    state.respond(request.token, response)
+                }
             case .response(.failure(.rejected(status: 404, text: _))): respondNoLease(request)
             case .response: return false
             }
             return true
         }
     }
+
+    /// Adds this member's keys to the leader's response. A long list would need memory outside the budgets of both
+    /// members if the leader sent it.
+    private func respond(_ request: Request, addingKeysTo response: LeaseTimeToLiveResponse) {
+        let list = { [unowned self] in
+            lists.respond(request.token, count: listCount(of: request.id)) { [unowned self] in
+                if let lease = state.applier.leases.lease(request.id) { return .keys(response, lease) }
+                respondNoLease(request)
+                return nil
+            }
+        }
+        if Canary.leaseKeysOutdated.isChosen { list() } else { afterCommittedEntries(request, list) }
+    }
+
+    private func listCount(of id: LeaseID) -> Int { state.applier.leases.lease(id).map(LeaseLists.count) ?? 0 }
 
     /// Serves a request, after this member has confirmed that it was the leader when the request arrived.
     private func serve(_ request: Request) {
@@ -203,7 +226,7 @@ package final class LeaseKeeper: Component {
         case .renewal: renew(request, at: index)
         case .timeToLive(keys: false): state.respond(request.token, timeToLive(at: index))
         case .timeToLive(keys: true):
-            lists.respond(request.token, count: state.applier.leases.lease(at: index).keyCount) { [unowned self] in
+            lists.respond(request.token, count: listCount(of: request.id)) { [unowned self] in
                 indexToServe(request).map { .keys(timeToLive(at: $0), state.applier.leases.lease(at: $0)) }
             }
         }

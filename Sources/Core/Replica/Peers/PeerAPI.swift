@@ -152,13 +152,11 @@ package final class PeerAPI {
         switch result {
         case .failure(let error): return leaseFailure(error, otherwise: 500)
         case .success(let reply):
-            guard var response = try? LeaseTimeToLiveResponse(decoding: reply.body) else {
-                unreachable("the member's own response is valid")
-            }
-            response.header = ResponseHeader()
-            var outer = LeaseInternalResponse()
-            outer.leaseTimeToLiveResponse = response
-            return HTTPResponse(200, fields: [.protobuf], body: outer.encoded())
+            // Field 1 of a `LeaseInternalResponse`, which begins with an empty header.
+            var prefix = ProtoWriter(byteCount: 13)
+            prefix.field(1, contentByteCount: 2 + reply.body.count)
+            prefix.field(1, contentByteCount: 0)
+            return HTTPResponse(200, fields: [.protobuf], body: prefix.bytes + reply.body)
         }
     }
 

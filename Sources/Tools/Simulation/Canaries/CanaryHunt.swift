@@ -81,7 +81,8 @@ package struct CanaryHunt: Sendable {
             case .watchersRepeatInstalledChanges: Self(.cluster, 10, "\(Self.manySnapshots),watches=5")
             case .leaseRevokeByStaleLeader: Self(.cluster, 20)
             case .staleLeadersRevokeLeases: Self(.cluster, 20)
-            case .expiredLeaseRenewed: Self(.cluster, 30, "leases=100,clients=10,sync-nanoseconds=30000000")
+            case .expiredLeaseRenewed, .leaseKeysOutdated:
+                Self(.cluster, 30, "leases=100,clients=10,sync-nanoseconds=30000000")
             case .leaseCheckpointLost: Self(.cluster, 30, "leases=60,faults.crash=60")
             case .locksShared: Self(.cluster, 10, "locks=8")
             case .permissionsOutdated, .authRevisionIgnored: Self(.cluster, 10, "user-requests=1000")

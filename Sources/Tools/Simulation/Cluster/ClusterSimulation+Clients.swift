@@ -23,6 +23,7 @@ extension ClusterSimulation {
         nextRequestTimes[client] = nil
         let token = takeToken()
         countRequest()
+        if token.rawValue.isMultiple(of: 64) { try requestLeaseKeys(index) }
         let draw = choices.below(10_000)
         if draw < settings.hashPerTenThousand {
             try requestHash(index, token)
@@ -92,6 +93,35 @@ extension ClusterSimulation {
         hosts[index].wake(now: now)
         member.call(.hashKV, HashKVRequest(), token)
         try drain(index)
+    }
+
+    /// Requests the keys of the lease that the latest put has used.
+    private func requestLeaseKeys(_ index: Int) throws(SimulationFailure) {
+        guard !hosts[index].isPaused(at: now), let member = hosts[index].member,
+            let lease = committed.model.records([0], [0], at: committed.model.revision).filter({ $0.lease != 0 })
+                .max(by: { $0.modRevision < $1.modRevision })?.lease
+        else { return }
+        let token = takeToken()
+        trace.add("lease keys", [now, token.rawValue, UInt64(index)], "\(token.rawValue) \(hosts[index].name)")
+        purposes[token] = .leaseKeys(leastRevision: committed.model.revision)
+        var request = LeaseTimeToLiveRequest()
+        (request.id, request.keys) = (lease, true)
+        hosts[index].wake(now: now)
+        member.call(.leaseTimeToLive, request, token)
+        try drain(index)
+    }
+
+    /// Checks that the keys of a lease are those at the revision of the response, and that this is not outdated.
+    private func checkLeaseKeys(_ reply: EncodedResponse, leastRevision: Int64) throws(SimulationFailure) {
+        guard let response = try? LeaseTimeToLiveResponse(decoding: reply.body) else {
+            throw SimulationFailure("the time to live of a lease cannot be decoded")
+        }
+        guard response.ttl >= 0, reply.revision >= committed.model.compactedRevision else { return }
+        let keys = committed.model.records([0], [0], at: reply.revision).filter { $0.lease == response.id }.map(\.key)
+        guard reply.revision >= leastRevision, response.keys == keys else {
+            throw SimulationFailure(
+                "lease \(response.id), requested at revision \(leastRevision), has wrong keys at \(reply.revision)")
+        }
     }
 
     private func maintain(_ index: Int, _ token: CallNumber) throws(SimulationFailure) {
@@ -195,6 +225,8 @@ extension ClusterSimulation {
             guard case .success = result else { throw SimulationFailure("a defragmentation failed: \(result)") }
         case .snapshot:
             guard host.expectsStop else { throw SimulationFailure("a snapshot failed: \(result)") }
+        case .leaseKeys(let least):
+            if case .success(let reply) = result { try checkLeaseKeys(reply, leastRevision: least) }
         case .memberChange, .stranger: break
         case .health: unreachable("health requests are not gRPC calls")
         }

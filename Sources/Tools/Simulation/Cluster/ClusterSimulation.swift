@@ -110,6 +110,8 @@ package final class ClusterSimulation {
         case maintenance
         /// A snapshot for a client. It must contain at least this revision.
         case snapshot(leastRevision: Int64)
+        /// The keys of a lease, which must include the changes up to this revision.
+        case leaseKeys(leastRevision: Int64)
         case memberChange
         /// A watch with an invented token, which may end with any error.
         case stranger
