@@ -73,6 +73,16 @@ import Testing
             try json("kv/txn", txn) == #"{"succeeded":true,"responses":[{"response_txn":{"header":{}}},{}]}"#)
     }
 
+    @Test func shortRecordsCannotExceedTheLimitOfTheJSON() throws {
+        var record = KeyValue()
+        (record.key, record.createRevision, record.modRevision, record.version) = ([1], 1, 1, 1)
+        var list = RangeResponse()
+        list.kvs = Array(repeating: record, count: 100)
+        let limited = JSONGateway(maxMessageByteCount: 1 << 20, maxResponseByteCount: 2 * list.encoded().count)
+        let response = limited.response(list.encoded(), try route("kv/range"))
+        #expect(response.status == 429 && response.body.text.contains("response is too large"))
+    }
+
     @Test func malformedMessagesAreErrors() throws {
         let route = try route("kv/range")
         for bytes: Bytes in [

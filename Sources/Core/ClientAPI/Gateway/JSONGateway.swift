@@ -8,6 +8,8 @@ package struct JSONGateway: Sendable {
     package let routes = GatewayRoutes()
     /// Maximum length in bytes of a message in protobuf's wire format.
     private let maxMessageByteCount: Int
+    /// Maximum length in bytes of the JSON of a unary response. Short records need four times their encoded length.
+    private let maxResponseByteCount: Int
 
     /// Maximum nesting depth of JSON values. Two nested messages of a transaction take three levels.
     private static let maxDepth = 2 * Limits.maxMessageDepth
@@ -15,7 +17,8 @@ package struct JSONGateway: Sendable {
     static let responseFields = [HTTPField.json, HTTPField("Grpc-Metadata-Content-Type", "application/grpc")]
 
     /// - Parameter maxMessageByteCount: Maximum length of a message that gRPC clients can send.
-    package init(maxMessageByteCount: Int) {
+    package init(maxMessageByteCount: Int, maxResponseByteCount: Int = .max) {
+        self.maxResponseByteCount = maxResponseByteCount
         self.maxMessageByteCount = maxMessageByteCount
     }
 
@@ -129,21 +132,24 @@ package struct JSONGateway: Sendable {
 
     /// Returns the response to a unary call.
     func response(_ message: Bytes, _ route: GatewayRoute) -> HTTPResponse {
-        guard let json = ResponseDecoder.decode(message, as: route.response, routes.formats) else {
-            return GatewayError.response(Self.malformedResponse)
+        do throws(EtcdError) {
+            let json = try ResponseDecoder.decode(
+                message, as: route.response, routes.formats, maxByteCount: maxResponseByteCount)
+            return HTTPResponse(200, fields: Self.responseFields, body: json)
+        } catch {
+            return GatewayError.response(error)
         }
-        return HTTPResponse(200, fields: Self.responseFields, body: json)
     }
 
     /// Returns the line for a message of a stream.
     func chunk(_ message: Bytes, _ route: GatewayRoute) -> Bytes {
-        guard let json = ResponseDecoder.decode(message, as: route.response, routes.formats) else {
-            return GatewayError.chunk(Self.malformedResponse)
+        do throws(EtcdError) {
+            let json = try ResponseDecoder.decode(message, as: route.response, routes.formats)
+            return Bytes(text: "{\"result\":") + json + Bytes(text: "}\n")
+        } catch {
+            return GatewayError.chunk(error)
         }
-        return Bytes(text: "{\"result\":") + json + Bytes(text: "}\n")
     }
-
-    private static let malformedResponse = EtcdError(.internal, "etcdserver: the response is malformed")
 }
 
 /// The gateway's error responses (grpc-gateway v2 `runtime/errors.go`).

@@ -8,26 +8,35 @@ package import Primitives
 package struct ResponseDecoder {
     private let formats: MessageFormats
     private let bytes: Bytes
+    private let maxByteCount: Int
     private var position = 0
     private var json: Bytes = []
 
-    /// Returns the JSON form of a message; nil if the message is malformed.
-    package static func decode(_ bytes: Bytes, as id: MessageFormats.ID, _ formats: MessageFormats) -> Bytes? {
-        var decoder = ResponseDecoder(formats: formats, bytes: bytes)
+    /// Returns the JSON form of a message.
+    ///
+    /// - Parameter maxByteCount: Length of the JSON above which no further field is converted.
+    /// - Throws: `responseOmitted`, or `Internal` if the message is malformed.
+    package static func decode(
+        _ bytes: Bytes, as id: MessageFormats.ID, _ formats: MessageFormats, maxByteCount: Int = .max
+    ) throws(EtcdError) -> Bytes {
+        var decoder = ResponseDecoder(formats: formats, bytes: bytes, maxByteCount: maxByteCount)
         // Base64 is a third longer than the bytes. Short fields need more for their names.
         decoder.json.reserveCapacity(bytes.count / 2 * 3 + 64)
-        guard decoder.message(id, end: bytes.count) else { return nil }
+        let isComplete = decoder.message(id, end: bytes.count)
+        guard decoder.json.count <= maxByteCount else { throw .responseOmitted }
+        guard isComplete else { throw EtcdError(.internal, "etcdserver: the response is malformed") }
         return decoder.json
     }
 
-    private init(formats: MessageFormats, bytes: Bytes) {
+    private init(formats: MessageFormats, bytes: Bytes, maxByteCount: Int) {
         self.formats = formats
         self.bytes = bytes
+        self.maxByteCount = maxByteCount
     }
 
     // MARK: Messages
 
-    /// Converts the message between `position` and `end`. Returns false if it is malformed.
+    /// Converts the message between `position` and `end`. Returns false if it is malformed or too long.
     private mutating func message(_ id: MessageFormats.ID, end: Int) -> Bool {
         let fields = formats[id].fields
         json.append(UInt8(ascii: "{"))
@@ -35,7 +44,7 @@ package struct ResponseDecoder {
         /// Number of the repeated field whose array is open.
         var openNumber: Int?
         while position < end {
-            guard let (number, value) = next(end: end) else { return false }
+            guard json.count <= maxByteCount, let (number, value) = next(end: end) else { return false }
             guard let field = fields.first(where: { $0.number == number }) else {
                 if case .content(let contentEnd) = value { position = contentEnd }
                 continue

@@ -99,7 +99,8 @@ package final class LongRanges: Component {
             let cursor = job.range.cursor.take()
             state.measureRange(cursor, job.token, start: job.start)
             state.responses.respond(
-                job.token, cursor.body, outline: cursor.outline, view: job.range.records, pace: .ranges)
+                job.token, cursor.body, outline: cursor.outline, view: job.range.records, pace: .ranges,
+                recordCount: cursor.size.recordCount)
             end(job)
         } else if job.isLarge {
             run(job)
@@ -121,5 +122,7 @@ package final class LongRanges: Component {
 }
 
 extension RangeCursor {
-    var size: ResponseBudget.Size { .init(byteCount: bodyByteCount, memoryByteCount: memoryByteCount) }
+    var size: ResponseBudget.Size {
+        .init(byteCount: bodyByteCount, memoryByteCount: memoryByteCount, recordCount: Int(recordCount))
+    }
 }

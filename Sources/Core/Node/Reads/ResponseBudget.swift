@@ -31,6 +31,8 @@ package final class ResponseBudget: Component {
     struct Size {
         let byteCount: Int
         let memoryByteCount: Int
+        /// Number of its records; 0 if it is unknown.
+        var recordCount = 0
     }
 
     private struct Reservation {
@@ -87,6 +89,8 @@ package final class ResponseBudget: Component {
     /// Memory per byte of a response while the gateway converts it, which it does for one at a time: the response, a
     /// joined copy, and two copies of the longer JSON, not all at once.
     private static let gatewayFactor = 4
+    /// Approximate length in bytes of the field names of a record in JSON.
+    private static let jsonRecordByteCount = 80
     /// Maximum number of waiting streams that continue per step.
     private static let maxResumedCount = 64
 
@@ -104,6 +108,8 @@ package final class ResponseBudget: Component {
     /// The streams that wait for memory, and their order. The queue can contain ended streams.
     private var waitingStreams = Set<RequestToken>()
     private var streamQueue = Deque<RequestToken>()
+    /// The charges for the memory that streams hold for their next messages.
+    private var holds: [RequestToken: ChargeID] = [:]
 
     /// The memory of all reservations and charges in bytes.
     package private(set) var usedByteCount = 0
@@ -121,7 +127,8 @@ package final class ResponseBudget: Component {
 
     /// Returns the charge for a response in bytes. The gateway later reports the actual length of its JSON.
     private func memory(of size: Size, _ token: RequestToken) -> Int {
-        token.isGateway ? max(size.memoryByteCount, size.byteCount * 3 / 2) : size.memoryByteCount
+        guard token.isGateway else { return size.memoryByteCount }
+        return max(size.memoryByteCount, size.byteCount * 3 / 2 + size.recordCount * Self.jsonRecordByteCount)
     }
 
     /// Returns the greatest memory that a response needs at any time, in bytes.
@@ -131,8 +138,11 @@ package final class ResponseBudget: Component {
 
     /// Returns whether a message with this length in bytes must be charged.
     package func isLarge(byteCount: Int, _ token: RequestToken) -> Bool {
-        peakMemory(of: Size(byteCount: byteCount, memoryByteCount: byteCount), token) >= settings.minByteCount
-            && token.requester == .call
+        byteCount >= minLargeByteCount(on: token) && token.requester == .call
+    }
+
+    func minLargeByteCount(on token: RequestToken) -> Int {
+        settings.minByteCount / (token.isGateway ? Self.gatewayFactor : 1)
     }
 
     // MARK: Long reads
@@ -216,7 +226,7 @@ package final class ResponseBudget: Component {
     /// - Parameter view: The view of the read. The budget releases it, at once if the body has no lent records.
     func respond(
         _ token: RequestToken, _ body: SplicedBytes, outline: EncodedResponse, view: RecordReader?, pace: Pace?,
-        isWrite: Bool = false
+        recordCount: Int = 0, isWrite: Bool = false
     ) {
         var view = view
         defer { if let view { state.store.release(view) } }
@@ -225,7 +235,7 @@ package final class ResponseBudget: Component {
             return state.respond(token, .success(EncodedResponse(revision: outline.revision, body: body.joined())))
         }
         do throws(EtcdError) {
-            let size = Size(byteCount: body.count, memoryByteCount: body.memoryByteCount)
+            let size = Size(byteCount: body.count, memoryByteCount: body.memoryByteCount, recordCount: recordCount)
             let keepsView = body.lentByteCount > 0 && !Canary.lentViewsReleasedEarly.isChosen
             let id = charge(
                 try admit(size, token, pace: pace), length: body.count, token, pace: pace,
@@ -241,6 +251,8 @@ package final class ResponseBudget: Component {
     /// Returns whether a stream may build its next message. Otherwise `streamReady` follows when there is memory.
     package func admitMessage(on stream: RequestToken) -> Bool {
         if usedByteCount < settings.maxByteCount || Canary.streamsExceedBudget.isChosen { return true }
+        // The message only moves memory that is charged already.
+        if holds[stream] != nil { return true }
         reached(.responseStreamWaited)
         if waitingStreams.insert(stream).inserted { streamQueue.append(stream) }
         return false
@@ -267,7 +279,15 @@ package final class ResponseBudget: Component {
         return charge(memory, length: byteCount, stream, pace: nil, view: nil)
     }
 
+    /// Sets the memory in bytes that an admitted stream holds for its next messages. Each call gives the client more
+    /// time to read them.
+    package func hold(byteCount: Int, on stream: RequestToken) {
+        if !holds.isEmpty, let id = holds.removeValue(forKey: stream) { release(id) }
+        if isLarge(byteCount: byteCount, stream) { holds[stream] = chargeMessage(byteCount: byteCount, on: stream) }
+    }
+
     func cancel(_ token: RequestToken) {
+        hold(byteCount: 0, on: token)
         guard !waitingStreams.isEmpty, waitingStreams.remove(token) != nil else { return }
         if streamQueue.count > 2 * waitingStreams.count { streamQueue.removeAll { !waitingStreams.contains($0) } }
     }

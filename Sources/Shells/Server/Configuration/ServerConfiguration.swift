@@ -133,7 +133,10 @@ public struct ServerConfiguration: Sendable {
             where: HostAddress.isRoutable)
     }
 
-    var gateway: JSONGateway { JSONGateway(maxMessageByteCount: grpc.http2.maxMessageByteCount) }
+    var gateway: JSONGateway {
+        JSONGateway(
+            maxMessageByteCount: grpc.http2.maxMessageByteCount, maxResponseByteCount: node.responses.maxByteCount)
+    }
 }
 
 extension PeerTransportSettings {

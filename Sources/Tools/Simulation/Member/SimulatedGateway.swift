@@ -134,7 +134,7 @@ final class SimulatedGateway: CallHandler, @unchecked Sendable {
             let rest = json(request.encoded(), route).dropLast(2)
             return Bytes(rest) + Bytes(text: (rest.last == UInt8(ascii: "{") ? "" : ",") + "\"filters\":\(filters)}}")
         }
-        guard let json = ResponseDecoder.decode(message, as: route.request, Self.gateway.routes.formats) else {
+        guard let json = try? ResponseDecoder.decode(message, as: route.request, Self.gateway.routes.formats) else {
             unreachable("simulated clients send valid messages")
         }
         return json
