@@ -1,5 +1,6 @@
 """Tests the budget for responses (docs/overload.md). etcd has no such limit."""
 import base64
+import concurrent.futures
 import contextlib
 import json
 import socket
@@ -12,7 +13,9 @@ import pytest
 
 from support.attacks import REQUEST, START, call
 from support.capacity import WITH_LITTLE_MEMORY
+from support.cluster import Cluster, Settings
 from support.http2 import headers, message
+from support.http_client import HTTPClient
 from support.messages import decode, encode
 from support.servers import Server, wait_until
 
@@ -88,14 +91,31 @@ def test_a_transaction_through_the_gateway_is_limited():
         assert error.value.code == 429 and growth() < 330
 
 
-def unread(server, path, request_type, request):
-    """Returns a connection with a call, from which nothing is read."""
+def test_short_records_through_the_gateway_are_complete_or_rejected():
+    """The JSON is five times as long as the records, and three such responses exceed the budget."""
+    def status(_):
+        with HTTPClient(server.endpoint, 120) as reader:
+            code, _, text = reader.request("POST", "/v3/kv/range", b'{"key":"aw==","range_end":"bA=="}')
+            assert code == 429 or text.endswith('"count":"500000"}')
+            return code
+
+    server = Server(flags=["--max-txn-ops=10000"])
+    server.command[:0] = WITH_LITTLE_MEMORY
+    with server, server.client() as client, concurrent.futures.ThreadPoolExecutor(5) as pool:
+        for start in range(0, 500_000, 10_000):
+            client.call("KV/Txn", success=[{"request_put": {"key": b"k%06d" % number}} for number in range(start, start + 10_000)])
+        assert 200 in list(pool.map(status, range(5)))
+
+
+def unread(server, path, request_type, request, count=1):
+    """Returns a connection with calls, from which nothing is read."""
     host, port = server.endpoint.split(":")
     connection = socket.create_connection((host, int(port)), timeout=60)
     if path == "/v3/kv/range":
         connection.sendall(b"POST %s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s" % (path.encode(), len(request), request))
     else:
-        connection.sendall(START + call(1, headers({**REQUEST, ":path": path}), message(encode(request_type, request))))
+        block, body = headers({**REQUEST, ":path": path}), message(encode(request_type, request))
+        connection.sendall(START + b"".join(call(2 * number + 1, block, body) for number in range(count)))
     return connection
 
 
@@ -120,6 +140,55 @@ def test_unread_responses_share_a_quarter_of_the_memory(path, request_type, requ
             assert client.call("KV/Range", key=b"k000000")["count"] == 1
             time.sleep(0.1)
         assert wait_until(lambda: not client.rejection("KV/Range", key=b"k000000", range_end=b"k000100"), 60)
+
+
+@pytest.mark.parametrize("value_size", [200_000, 1_400_000])
+@pytest.mark.parametrize("path, request_type, fields", [
+    ("/v3electionpb.Election/Observe", "v3electionpb.LeaderRequest", {"name": b"e"}),
+    ("/v3electionpb.Election/Leader", "v3electionpb.LeaderRequest", {"name": b"e"}),
+    ("/v3electionpb.Election/Campaign", "v3electionpb.CampaignRequest", {"name": b"e", "lease": 1}),
+    ("/v3lockpb.Lock/Lock", "v3lockpb.LockRequest", {"name": b"e", "lease": 1}),
+    ("/etcdserverpb.Maintenance/Snapshot", "etcdserverpb.SnapshotRequest", {}),
+], ids=["observe", "leader", "campaign", "lock", "snapshot"])
+def test_small_requests_for_stored_bytes_share_the_budget(path, request_type, fields, value_size):
+    """The calls would need more than 400 MB of 512."""
+    with filled(8000, WITH_LITTLE_MEMORY) as (server, client, growth):
+        client.call("Lease/LeaseGrant", ID=1, TTL=600)
+        client.call("KV/Put", key=b"e/1", value=bytes(value_size), lease=1)
+        with unread(server, path, request_type, fields, count=2000):
+            end = time.monotonic() + 2
+            while time.monotonic() < end:
+                client.call("KV/Put", key=b"mark")
+                time.sleep(0.1)
+            assert growth() < 240
+
+
+def test_observers_wait_for_memory():
+    with filled(8000, WITH_LITTLE_MEMORY) as (server, client, _):
+        client.call("KV/Put", key=b"e/1", value=bytes(MB))
+        with unread(server, "/v3electionpb.Election/Observe", "v3electionpb.LeaderRequest", {"name": b"e"}, count=200):
+            assert wait_until(lambda: server.metric(USED) >= 128 * MB)
+            stream = client.channel.unary_stream("/v3electionpb.Election/Observe")(encode("v3electionpb.LeaderRequest", {"name": b"e"}), timeout=60)
+            assert len(next(stream)) > MB
+            client.call("KV/Put", key=b"e/1", value=b"second")
+            assert next(stream).endswith(b"second")
+            stream.cancel()
+
+
+def test_the_keys_of_a_lease_do_not_pass_through_the_leader():
+    with Cluster(["martlet"] * 2, Settings(election=2000)) as cluster:
+        leader, follower = cluster.leader(), cluster.followers()[0]
+        keys = [b"%02d" % number + bytes(200_000) for number in range(50)]
+        with leader.client() as writer, follower.client() as reader:
+            writer.call("Lease/LeaseGrant", ID=1, TTL=600)
+            for key in keys:
+                writer.call("KV/Put", key=key, lease=1)
+            response = reader.call("Lease/LeaseTimeToLive", ID=1, keys=True)
+            assert response["keys"] == keys and 500 < response["TTL"] <= 600
+            before = leader.memory("VmHWM")
+            with unread(follower, "/etcdserverpb.Lease/LeaseTimeToLive", "etcdserverpb.LeaseTimeToLiveRequest", {"ID": 1, "keys": True}, count=40):
+                assert wait_until(lambda: follower.metric(USED) > 350 * MB)
+            assert leader.memory("VmHWM") - before < 50 * MB
 
 
 def unread_watch(server, **fields):

@@ -117,6 +117,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case watchCompactedDuringCatchUp
     /// The event log dropped events that a watcher had not sent yet.
     case watchFellBehind
+    /// The events of one revision were too large for the event log.
+    case watchRevisionExceededLog
     /// A stream was full during a history scan.
     case watchBlockedInScan
     /// A queued progress notification was dropped, because a watcher fell behind.

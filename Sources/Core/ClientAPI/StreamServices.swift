@@ -246,8 +246,8 @@ struct LeaderMonitor {
 /// `etcdserverpb.Maintenance/Snapshot` (etcd v3.6 `server/etcdserver/api/v3rpc/maintenance.go`): sends the backend file
 /// in blobs, followed by a blob with its SHA-256 digest. The messages have no header.
 ///
-/// Only one chunk of the file per client is in memory. The next one is read after the client has received the whole
-/// chunk.
+/// Only one chunk of the file per client is in memory, and is charged to the budget for responses. The next one is read
+/// after the client has received the whole chunk.
 final class SnapshotService: StreamService {
     private struct Transfer {
         let version: Bytes
@@ -287,6 +287,7 @@ final class SnapshotService: StreamService {
             send(call, digest, remaining: 0, version: transfer.version)
             return .complete
         } else {
+            node.responses.hold(byteCount: node.settings.snapshotChunkByteCount, on: RequestToken(call))
             node.clientSnapshots.readNext(RequestToken(call))
         }
         return .open
@@ -294,6 +295,7 @@ final class SnapshotService: StreamService {
 
     func ended(_ call: CallID) {
         transfers[call] = nil
+        node.responses.hold(byteCount: 0, on: RequestToken(call))
         node.clientSnapshots.close(RequestToken(call))
     }
 
@@ -316,6 +318,9 @@ final class SnapshotService: StreamService {
         let remaining = transfer.remaining - (end - start)
         transfers[call]?.sentByteCount = end
         transfers[call]?.remaining = remaining
+        let isLast = end == transfer.chunk.bytes.count
+        if isLast { transfers[call]?.chunk.bytes = [] }
+        node.responses.hold(byteCount: isLast ? 0 : transfer.chunk.bytes.count, on: RequestToken(call))
         send(call, Bytes(transfer.chunk.bytes[start..<end]), remaining: remaining, version: transfer.version)
     }
 

@@ -8,16 +8,36 @@ extension WatchHub {
     /// Returns the next message of a stream, an encoded `WatchResponse` without its header. Returns nil if there is
     /// none; the stream is then announced again when it has a message.
     ///
-    /// - Parameter maxByteCount: Maximum length of a message, or of all its fragments together.
+    /// - Parameters:
+    ///   - maxByteCount: Maximum length of a message, or of all its fragments together.
+    ///   - shortByteCount: Returns nil unless the events are certainly shorter than this. The stream then stays
+    ///     announced, and the caller must try again.
     /// - Throws: `.store` if a record cannot be read. `responseTooLarge`, after which the stream must be closed.
-    package func nextMessage(_ id: WatchStreamID, maxByteCount: Int = .max) throws(MVCCError) -> EncodedResponse? {
+    package func nextMessage(_ id: WatchStreamID, maxByteCount: Int = .max, shortByteCount: Int? = nil)
+        throws(MVCCError) -> EncodedResponse?
+    {
         guard let stream = streams[id] else { return nil }
         if let fragment = stream.fragments.popFirst() { return fragment }
-        while let item = stream.takeFirst() {
+        while true {
+            if let shortByteCount, case .events(let watcher, _) = stream.firstItem,
+                !hasShortEvents(watcher, byteCount: shortByteCount)
+            {
+                return nil
+            }
+            guard let item = stream.takeFirst() else { break }
             if let message = try message(item, on: stream, maxByteCount) { return message }
         }
         stream.isAnnounced = false
         return nil
+    }
+
+    /// Returns whether all events of a watcher together are shorter than a number of bytes. Returns false if this needs
+    /// a search or the store.
+    private func hasShortEvents(_ watcher: Watcher, byteCount: Int) -> Bool {
+        guard watcher.held.isEmpty, watcher.unlistedSequences == nil else { return false }
+        let events = watcher.logSequences.lazy.filter { $0 >= self.log.firstSequence }.map { self.log[$0] }
+        return events.reduce(Self.headerByteCount) { $0 + $1.byteCount(withPrevious: watcher.wantsPrevious) }
+            < byteCount
     }
 
     /// Returns the total length in bytes of the fragments that a stream has not sent yet.

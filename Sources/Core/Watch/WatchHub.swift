@@ -235,6 +235,7 @@ package final class WatchHub {
             return log.trim(byteCount: settings.logByteCount, eventCount: settings.logEventCount)
         }
         // Some previous records are missing, so the watchers must read the revision from history.
+        reached(.watchRevisionExceededLog)
         log.removeAll()
     }
 

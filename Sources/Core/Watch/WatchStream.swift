@@ -119,7 +119,7 @@ final class WatchStream {
 
     // MARK: Queue
 
-    var hasItems: Bool { !queue.isEmpty || !fragments.isEmpty }
+    var firstItem: Item? { queue.first }
 
     /// The revision of the next progress notification for all watchers; nil if there is none. No later event may
     /// precede it, because a client that resumes after the notification would receive the event again.

@@ -1,4 +1,5 @@
 import Apply
+import ClientAPI
 import EtcdMessages
 import Node
 import Primitives
@@ -25,6 +26,15 @@ import Testing
         #expect(try member.lockKey(again) == "l/5" && member.revision(again) == 2)
         member.unlock("l/5")
         try member.expectNothingLeft()
+    }
+
+    @Test(arguments: [[], [0x1a, 0x7f]] as [Bytes])
+    func theResponseToAnotherRequestEndsTheCall(body: Bytes) throws {
+        let call = member.lock("l", lease: 5)
+        member.runWithoutLog()
+        member.services.respond(to: RequestToken(.lock, 1), .success(EncodedResponse(revision: 1, body: body)))
+        member.settle()
+        #expect(member.error(call) == "etcdserver: the applied request is not the proposed one")
     }
 
     @Test func keysEndWithTheLeaseInHexadecimal() throws {

@@ -29,13 +29,21 @@ extension LockManager {
         var acquisition = acquisition
         switch acquisition.step {
         case .grantingLease:
-            acquisition.lease = LeaseID(decode(LeaseGrantResponse.self, response.body).id)
+            acquisition.lease = LeaseID(try decodeApplied(LeaseGrantResponse.self, response.body).id)
             if acquisition.isCancelled { throw .canceled }
             putKey(acquisition, token)
         case .puttingKey:
-            try keyPut(&acquisition, token, decode(TxnResponse.self, response.body), revision: response.revision)
+            try keyPut(&acquisition, token, decodeApplied(TxnResponse.self, response.body), revision: response.revision)
+        case .comparingValue:
+            if decode(TxnResponse.self, response.body).succeeded { return readQueue(acquisition, token) }
+            acquisition.step = .updatingValue
+            update(token, .acquiring(acquisition))
+            try propose(
+                LockRequests.update(
+                    acquisition.key, createRevision: acquisition.createRevision, acquisition.value, acquisition.lease),
+                token)
         case .updatingValue:
-            guard decode(TxnResponse.self, response.body).succeeded else { throw .notLeaderOfElection }
+            guard try decodeApplied(TxnResponse.self, response.body).succeeded else { throw .notLeaderOfElection }
             if acquisition.isCancelled { throw .canceled }
             readQueue(acquisition, token)
         case .readingQueue:
@@ -49,9 +57,8 @@ extension LockManager {
         var acquisition = acquisition
         acquisition.step = .puttingKey
         update(token, .acquiring(acquisition))
-        let value: Bytes = if case .campaign(_, let value) = acquisition.purpose { value } else { [] }
         do throws(EtcdError) {
-            try propose(LockRequests.putIfMissing(acquisition.key, value, acquisition.lease), token)
+            try propose(LockRequests.putIfMissing(acquisition.key, acquisition.value, acquisition.lease), token)
         } catch {
             fail(token, error)
         }
@@ -63,26 +70,23 @@ extension LockManager {
     ) throws(EtcdError) {
         acquisition.entryRevision = revision
         acquisition.createRevision = revision
-        var newValue: Bytes?
         if !response.succeeded {
             guard case .range(let range)? = response.responses.first?.response, let own = range.kvs.first else {
-                unreachable("a key that already existed was read")
+                throw .foreignResponse
             }
             acquisition.createRevision = own.createRevision
-            if case .campaign(_, let value) = acquisition.purpose, own.value != value { newValue = value }
         }
         // An existing key belongs to another call. If this call was cancelled, the key must not be deleted.
         if acquisition.isCancelled, !response.succeeded { acquisition.createRevision = 0 }
-        if newValue != nil { acquisition.step = .updatingValue }
         update(token, .acquiring(acquisition))
         if acquisition.isCancelled { throw .canceled }
-        guard let newValue else {
-            readQueue(acquisition, token)
-            return
-        }
-        try propose(
-            LockRequests.update(
-                acquisition.key, createRevision: acquisition.createRevision, newValue, acquisition.lease), token)
+        guard !response.succeeded, acquisition.purpose != .lock else { return readQueue(acquisition, token) }
+        acquisition.step = .comparingValue
+        update(token, .acquiring(acquisition))
+        // This member has just applied the entry that found the key.
+        node.reads.readOnlyTxn(
+            LockRequests.compareValue(acquisition.key, acquisition.value), isSerializable: true, from: sender(token),
+            token)
     }
 
     private func readQueue(_ acquisition: Acquisition, _ token: RequestToken) {
@@ -168,7 +172,7 @@ extension LockManager {
             acquisition.isCancelled = true
             update(token, .acquiring(acquisition))
             return false
-        case .readingQueue: break
+        case .comparingValue, .readingQueue: break
         case .watchingPredecessor: node.watches.close(token)
         }
         deleteKey(of: acquisition, from: sender(token))

@@ -59,7 +59,7 @@ extension LockManager {
     /// Processes the response to the grant of a lease or to the update of the value.
     func advance(_ proclamation: Proclamation, _ token: RequestToken, _ response: EncodedResponse) throws(EtcdError) {
         if proclamation.isGranting, var leader = proclamation.request.leader {
-            leader.lease = decode(LeaseGrantResponse.self, response.body).id
+            leader.lease = try decodeApplied(LeaseGrantResponse.self, response.body).id
             var next = proclamation
             next.request.leader = leader
             next.isGranting = false
@@ -67,7 +67,7 @@ extension LockManager {
             try propose(updateRequest(next.request, leader), token)
             return
         }
-        guard decode(TxnResponse.self, response.body).succeeded else { throw .notLeaderOfElection }
+        guard try decodeApplied(TxnResponse.self, response.body).succeeded else { throw .notLeaderOfElection }
         respond(token, revision: response.revision)
     }
 
@@ -111,7 +111,12 @@ extension LockManager {
     /// Processes the response to `readLeader`.
     func leaderRead(_ observation: Observation, _ token: RequestToken, _ response: EncodedResponse) {
         var observation = observation
-        if let kv = decode(RangeResponse.self, response.body).kvs.first {
+        if let caller = caller(token), node.responses.isLarge(byteCount: response.body.count, caller),
+            !node.responses.admitMessage(on: caller)
+        {
+            observation.step = .waitingForMemory
+            update(token, .observing(observation))
+        } else if let kv = decode(RangeResponse.self, response.body).kvs.first {
             watchLeader(kv, revision: response.revision, &observation, token)
         } else {
             observation.step = .waitingForCandidate
@@ -145,6 +150,10 @@ extension LockManager {
     /// when there may be a message again.
     func nextLeader(_ caller: RequestToken) -> EncodedResponse? {
         guard case (let token, var observation)? = observation(of: caller) else { return nil }
+        if observation.pending.isEmpty, observation.step == .waitingForMemory {
+            readLeader(observation, token)
+            return nil
+        }
         while observation.pending.isEmpty, observation.isWatchReady {
             guard let message = node.watches.nextMessage(token) else {
                 observation.isWatchReady = false
@@ -201,5 +210,7 @@ extension EtcdError {
     package static let sessionExpired = EtcdError(.unknown, "mutex: session is expired")
     package static let notLeaderOfElection = EtcdError(.unknown, "election: not leader")
     package static let noLeaderOfElection = EtcdError(.unknown, "election: no leader")
+    /// A faulty leader has committed another request with the ID of this member's proposal.
+    static let foreignResponse = EtcdError(.unknown, "etcdserver: the applied request is not the proposed one")
     static let missingLeader = EtcdError(.unknown, "\"leader\" field must be provided")
 }

@@ -134,7 +134,12 @@ final class LockManager {
 
     func update(_ token: RequestToken, _ progress: LockCall.Progress) {
         calls[token]?.progress = progress
+        guard case .observing(let observation) = progress, let caller = caller(token) else { return }
+        node.responses.hold(byteCount: observation.pending.reduce(0) { $0 + $1.body.count }, on: caller)
     }
+
+    /// Returns the token of the client's call for which a request was made; nil if the call has ended.
+    func caller(_ token: RequestToken) -> RequestToken? { calls[token]?.caller }
 
     /// Returns the Observe call of a client with the token of its requests to the node; nil if there is none.
     func observation(of caller: RequestToken) -> (token: RequestToken, observation: Observation)? {
@@ -198,7 +203,13 @@ final class LockManager {
             .leaseGrant(request), as: Proposal(.leaseGrant, request), from: sender(token), token)
     }
 
-    /// Decodes a response or a watch message of the node.
+    /// Decodes the response to a proposal, whose entry can come from another member.
+    func decodeApplied<Response: EtcdMessage>(_ type: Response.Type, _ body: Bytes) throws(EtcdError) -> Response {
+        guard let response = try? Response(decoding: body) else { throw .foreignResponse }
+        return response
+    }
+
+    /// Decodes the response to a read or a watch message of the node.
     func decode<Response: EtcdMessage>(_ type: Response.Type, _ body: Bytes) -> Response {
         guard let response = try? Response(decoding: body) else { unreachable("the node's responses are valid") }
         return response

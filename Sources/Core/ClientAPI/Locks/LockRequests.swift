@@ -42,12 +42,30 @@ enum LockRequests {
         return operation(.put(request))
     }
 
-    /// Puts a key if it does not exist; otherwise reads it.
+    /// Reads a key without its value, which can be long.
+    private static func getKey(_ key: Bytes) -> RequestOp {
+        var request = get(key)
+        request.keysOnly = true
+        return operation(.range(request))
+    }
+
+    /// Puts a key if it does not exist; otherwise reads its revisions.
     static func putIfMissing(_ key: Bytes, _ value: Bytes, _ lease: LeaseID) -> TxnRequest {
         var txn = TxnRequest()
         txn.compare = [compare(key, createRevision: 0)]
         txn.success = [put(key, value, lease)]
-        txn.failure = [operation(.range(get(key)))]
+        txn.failure = [getKey(key)]
+        return txn
+    }
+
+    /// Compares the value of a key.
+    static func compareValue(_ key: Bytes, _ value: Bytes) -> TxnRequest {
+        var compare = Compare()
+        compare.target = .value
+        compare.key = key
+        compare.targetUnion = .value(value)
+        var txn = TxnRequest()
+        txn.compare = [compare]
         return txn
     }
 
@@ -74,10 +92,8 @@ enum LockRequests {
         var before = candidates(prefix, .descend)
         before.maxCreateRevision = createRevision - 1
         before.keysOnly = true
-        var own = get(key)
-        own.keysOnly = true
         var txn = TxnRequest()
-        txn.success = [operation(.range(before)), operation(.range(own))]
+        txn.success = [operation(.range(before)), getKey(key)]
         return txn
     }
 
@@ -145,9 +161,9 @@ struct Proclamation {
 /// The acquisition of a lock or of leadership.
 ///
 /// ```
-/// grantingLease -> puttingKey -> (updatingValue) -> readingQueue <-> watchingPredecessor
-///                                                       |
-///                                                    response
+/// grantingLease -> puttingKey -> (comparingValue -> updatingValue) -> readingQueue <-> watchingPredecessor
+///                                                                          |
+///                                                                       response
 /// ```
 struct Acquisition {
     enum Purpose: Equatable {
@@ -160,6 +176,8 @@ struct Acquisition {
         case grantingLease
         /// Putting the client's key, or reading it if it already exists.
         case puttingKey
+        /// Comparing a candidate's value with that of its existing key.
+        case comparingValue
         /// Putting the new value, because the key already existed with another one.
         case updatingValue
         /// Reading the client's key and the key before it in the queue.
@@ -183,6 +201,9 @@ struct Acquisition {
     /// True if the client cancelled the call while its key was being written. The key is then deleted once it exists.
     var isCancelled = false
 
+    /// The value of the client's key.
+    var value: Bytes { if case .campaign(_, let value) = purpose { value } else { [] } }
+
     /// The client's key. The lease ID in hexadecimal, with its sign, makes it unique.
     var key: Bytes { prefix + Bytes(text: String(lease.rawValue, radix: 16)) }
 }
@@ -192,6 +213,8 @@ struct Observation {
     enum Step {
         /// Reading the oldest candidate.
         case readingLeader
+        /// Waiting for memory, because the leader's value did not fit in the budget for responses.
+        case waitingForMemory
         /// Waiting for the first candidate, because there is none.
         case waitingForCandidate
         /// Watching the leader's key.

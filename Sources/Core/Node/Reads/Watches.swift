@@ -9,8 +9,6 @@ package import Watch
 package final class Watches: Component {
     private let state: NodeState
     private let hub: WatchHub
-    /// The charges of the streams that have unsent fragments.
-    private var fragmentCharges: [RequestToken: ResponseBudget.ChargeID] = [:]
 
     init(_ state: NodeState) {
         self.state = state
@@ -68,11 +66,12 @@ package final class Watches: Component {
     /// reports the next one.
     package func nextMessage(_ stream: RequestToken) -> EncodedResponse? {
         guard !state.isStopped else { return nil }
-        // A fragment only moves memory that is charged already.
-        guard fragmentCharges[stream] != nil || state.responses.admitMessage(on: stream) else { return nil }
+        // A short message needs no charge, so clients that fill the budget do not delay it.
+        let isAdmitted = state.responses.admitMessage(on: stream)
         do throws(MVCCError) {
             let message = try hub.nextMessage(
-                WatchStreamID(stream), maxByteCount: state.responses.maxMessageByteCount(on: stream))
+                WatchStreamID(stream), maxByteCount: state.responses.maxMessageByteCount(on: stream),
+                shortByteCount: isAdmitted ? nil : state.responses.minLargeByteCount(on: stream))
             chargeFragments(of: stream)
             return message
         } catch .etcd(let error) {
@@ -86,12 +85,7 @@ package final class Watches: Component {
 
     /// Replaces the charge for a stream's unsent fragments.
     private func chargeFragments(of stream: RequestToken) {
-        if !fragmentCharges.isEmpty, let charge = fragmentCharges.removeValue(forKey: stream) {
-            state.responses.release(charge)
-        }
-        if case let byteCount = hub.fragmentByteCount(of: WatchStreamID(stream)), byteCount > 0 {
-            fragmentCharges[stream] = state.responses.chargeMessage(byteCount: byteCount, on: stream)
-        }
+        state.responses.hold(byteCount: hub.fragmentByteCount(of: WatchStreamID(stream)), on: stream)
     }
 
     // MARK: Work

@@ -40,6 +40,7 @@ package struct SimulationSettings: Equatable, Sendable {
         var settings = WatchSettings()
         settings.progressIntervalNanoseconds = 50_000_000
         settings.logByteCount = 20_000
+        settings.maxLogByteCount = 25_000
         settings.logEventCount = 20
         settings.notedEventCount = 3
         settings.messageByteCount = 2000
