@@ -2,6 +2,7 @@ import EtcdMessages
 import MVCC
 import Node
 import Primitives
+import Raft
 import SimulatedPlatform
 import Store
 import Testing
@@ -32,14 +33,38 @@ import Testing
 
     @Test func pendingProposalsAreLimitedAndSmallOnesHaveMoreRoom() throws {
         var settings = TestMember.settings
-        settings.maxPendingByteCount = 50_000
+        settings.maxPendingWriteByteCount = 50_000
         let member = try TestMember.ready(settings: settings)
-        func acceptedCount(of key: String) -> Int { (0..<20).count { _ in !member.hasResponse(member.put(key)) } }
-        let (large, small) = (String(repeating: "k", count: 20_000), String(repeating: "k", count: 10_000))
-        #expect(acceptedCount(of: large) == 3 && acceptedCount(of: small) == 4)
+        func acceptedCount(of key: String) -> Int { (0..<50).count { _ in !member.hasResponse(member.put(key)) } }
+        let (large, small) = (String(repeating: "k", count: 20_000), String(repeating: "k", count: 900))
+        #expect(acceptedCount(of: large) == 3 && (30...35).contains(acceptedCount(of: small)))
         #expect(member.reply(to: member.put("k")) == .failure(.tooManyRequests))
         while !member.logJobs.isEmpty { member.runLog() }
-        #expect(member.node.proposals.pendingByteCount == 0 && acceptedCount(of: large) == 3)
+        #expect(member.node.proposals.writeByteCount == 0 && acceptedCount(of: large) == 3)
+    }
+
+    @Test func requestsWithoutAdmissionHaveTheirOwnLimit() throws {
+        let member = try TestMember.ready()
+        var request = AuthRoleDeleteRequest()
+        request.role = Bytes(repeating: 0x61, count: 1 << 20)
+        let tokens = (0..<33).map { RequestToken(.call, 1000 + $0) }
+        for token in tokens { member.node.proposals.propose(Proposal(.authRoleDelete, request), token) }
+        let put = member.put(String(repeating: "k", count: 20_000))
+        #expect(tokens.filter(member.hasResponse) == [tokens[32]] && !member.hasResponse(put))
+    }
+
+    @Test func proposalsThatWereLostWithTheLeaderDoNotCount() throws {
+        let cluster = try TestCluster.ready()
+        defer { cluster.close() }
+        let follower = try cluster.followers()[0]
+        let old = try cluster.theLeader()
+        cluster.isolate(old)
+        let token = follower.put("lost")
+        #expect(follower.node.proposals.writeByteCount > 0)
+        try cluster.advance(until: "a new leader") { _ in
+            ![.none, old.node.memberID].contains(follower.node.raft.leader)
+        }
+        #expect(follower.node.proposals.writeByteCount == 0 && !follower.hasResponse(token))
     }
 
     @Test func largeEntriesCauseAnEarlySnapshotRecord() throws {
@@ -53,6 +78,11 @@ import Testing
             member.commit()
             #expect(recordCount == number / 3)
         }
+        settings.snapshotByteCount = 5000
+        let again = try TestMember(disk: member.crashed(), settings: settings)
+        again.onEffect = member.onEffect
+        again.commit()
+        #expect(recordCount == 3)
     }
 
     @Test func proposalsAreRejectedIfCommitsLagBehind() throws {

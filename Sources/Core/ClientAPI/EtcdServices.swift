@@ -67,7 +67,7 @@ package final class EtcdServices: CallHandler {
         leaders = LeaderMonitor(electionTimeoutNanoseconds: node.settings.electionTimeoutNanoseconds)
         leaderless = LeaderlessRequests(timeoutNanoseconds: node.settings.requestTimeoutNanoseconds)
         admission = Admission(
-            capacity: settings.capacityByteCount, proposedByteCount: { node.proposals.pendingByteCount },
+            capacity: settings.capacityByteCount, proposedByteCount: { node.proposals.writeByteCount },
             report: settings.reportOverload)
         responder = Responder(
             node: node, transports: transports, acceptsCommonNames: settings.acceptsCommonNames, post: post)

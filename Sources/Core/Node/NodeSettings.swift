@@ -56,8 +56,10 @@ package struct NodeSettings: Sendable {
     package var commitByteCount = 64 << 20
     /// Number of full frozen tables that may wait for the backend commit before proposals are rejected.
     package var maxFrozenTableCount = 8
-    /// Total size in bytes of the member's pending proposals, above which large ones of clients are rejected.
-    package var maxPendingByteCount = 128 << 20
+    /// Total size in bytes of the pending puts, deletions and transactions, above which large ones are rejected.
+    package var maxPendingWriteByteCount = 128 << 20
+    /// Maximum size in bytes of a lease's keys that a follower requests from the leader.
+    package var maxForwardedKeyByteCount = 64 << 10
     /// `--max-request-bytes`: maximum size of a proposal.
     package var maxRequestByteCount = Limits.maxRequestByteCount
     /// `--quota-backend-bytes`; 0 for 2 GiB, negative for no quota.

@@ -125,7 +125,8 @@ extension ProgramConfiguration {
         let capacity = try number("overload-capacity-bytes")
         server.services.capacityByteCount = capacity > 0 ? capacity : .max
         // Admitted writes must fit.
-        server.node.maxPendingByteCount = max(server.node.maxPendingByteCount, server.services.capacityByteCount / 2)
+        server.node.maxPendingWriteByteCount = max(
+            server.node.maxPendingWriteByteCount, server.services.capacityByteCount / 2)
         server.prefixMetricsDepth = UInt32(try number("prefix-metrics-depth", max: 16))
         server.node.space.countsUsedSpace = flags.boolean("quota-counts-used-space")
         server.node.space.reservePercent = try number("quota-reserve-percent", max: 50)

@@ -101,7 +101,7 @@ package final class Admission {
 
     /// - Parameters:
     ///   - capacity: Total cost of the running lists, from which the other limits are derived.
-    ///   - proposedByteCount: Returns the size of the member's pending proposals in bytes.
+    ///   - proposedByteCount: Returns the size of the pending proposals of writes in bytes.
     ///   - report: Receives the client of a rejected request, at most once per second.
     init(capacity: Int, proposedByteCount: @escaping () -> Int, report: @escaping (String, Int) -> Void) {
         self.proposedByteCount = proposedByteCount

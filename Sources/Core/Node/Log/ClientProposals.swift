@@ -10,13 +10,17 @@ internal import Store
 /// Some etcd releases execute entries that current ones reject (`docs/internals/apply-rules.md`). Such an entry would
 /// make the members of a mixed cluster diverge, so this member rejects the request without proposing it.
 package final class ClientProposals {
-    /// Sizes in bytes of a proposal and of all pending ones, above which the request of a stranger is rejected at once.
-    /// etcd writes it to the log first, where a flood fills the disk and delays the requests of users.
-    private static let maxStrangerByteCounts = (proposal: 16 << 10, pending: 1 << 20)
+    /// Size of a stranger's request in bytes, and number of pending proposals, above which it is checked before it is
+    /// proposed. etcd writes it to the log first, where a flood fills the disk and delays the requests of users.
+    private static let maxStrangerByteCount = 1 << 10
+    private static let maxUncheckedCount = 1024
+    /// Approximate memory in bytes of the requests that wait for a second check, above which the first one is final.
+    private static let maxWaitingByteCount = 8 << 20
 
     private let state: NodeState
     private let proposals: Proposals
     private let reads: Reads
+    private var waitingByteCount = 0
 
     init(_ state: NodeState, proposals: Proposals, reads: Reads) {
         self.state = state
@@ -31,28 +35,26 @@ package final class ClientProposals {
     {
         do throws(EtcdError) {
             try state.check(.operation(operation), at: .proposal, sender)
-            if isExcess(proposal, from: sender) { try state.check(.operation(operation), sender) }
         } catch {
             return state.reject(token, error)
         }
         guard !hasTooLargeResponse(operation, sender, token) else { return state.reject(token, .responseTooLarge) }
         // The error about the size takes precedence.
-        guard proposal.payload.count <= state.settings.maxRequestByteCount, rejection(of: operation, sender) != nil
+        guard proposal.payload.count <= state.settings.maxRequestByteCount,
+            let error = rejection(of: operation, proposal, sender)
         else { return proposals.propose(proposal, from: sender, token) }
+        guard waitingByteCount < Self.maxWaitingByteCount else { return state.reject(token, error) }
         // This member may be behind: another one may have disarmed the alarm or granted the permission.
-        reads.afterCommittedEntries(respondingTo: token) { [unowned self] in
-            guard let error = rejection(of: operation, sender) else {
+        let byteCount = proposal.payload.count + 256
+        waitingByteCount += byteCount
+        reads.afterCommittedEntries(deadline: state.requestDeadline) { [unowned self] result in
+            waitingByteCount -= byteCount
+            if case .failure(let failure) = result { return state.reject(token, failure.etcdError) }
+            guard let error = rejection(of: operation, proposal, sender) else {
                 return proposals.propose(proposal, from: sender, token)
             }
             state.reject(token, error)
         }
-    }
-
-    /// Returns whether the sender is no user, and the proposal would exceed the room for strangers.
-    private func isExcess(_ proposal: Proposal, from sender: Sender) -> Bool {
-        let (auth, byteCount, limits) = (state.applier.auth, proposal.payload.count, Self.maxStrangerByteCounts)
-        return auth.isEnabled && (byteCount > limits.proposal || proposals.pendingByteCount > limits.pending)
-            && byteCount <= state.settings.maxRequestByteCount && (try? auth.credentials(of: sender))?.username == []
     }
 
     /// Returns true if the response to a permitted write would not fit. The client then knows that nothing has changed.
@@ -74,9 +76,16 @@ package final class ClientProposals {
         (try? state.check(.operation(operation), sender)) != nil
     }
 
-    private func rejection(of operation: RaftOperation, _ sender: Sender) -> EtcdError? {
+    private func rejection(of operation: RaftOperation, _ proposal: Proposal, _ sender: Sender) -> EtcdError? {
         do throws(EtcdError) {
-            return state.applier.disputedRejection(of: operation, try state.applier.auth.credentials(of: sender))
+            let credentials = try state.applier.auth.credentials(of: sender)
+            if let error = state.applier.disputedRejection(of: operation, credentials) { return error }
+            let isCostly =
+                proposal.payload.count > Self.maxStrangerByteCount || proposals.pendingCount > Self.maxUncheckedCount
+            if isCostly, credentials.username.isEmpty {
+                try state.check(.operation(operation), sender)
+            }
+            return nil
         } catch {
             return error
         }

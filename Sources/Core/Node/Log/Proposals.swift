@@ -41,8 +41,10 @@ package final class Proposals: Component {
     /// Maximum number and size in bytes of proposals that wait for a leader. Further ones are rejected.
     static let maxHeldCount = Int(Limits.maxApplyLag)
     static let maxHeldByteCount = 64 << 20
-    /// Maximum size in bytes of a proposal that may exceed `NodeSettings.maxPendingByteCount`.
-    private static let smallByteCount = 16 << 10
+    /// Maximum size in bytes of a proposal that may exceed the limit of its pool, such as that of a lease.
+    private static let smallByteCount = 1 << 10
+    /// Total size in bytes of the pool `other`, above which large proposals are rejected.
+    private static let maxOtherByteCount = 32 << 20
 
     init(_ state: NodeState, leadership: Leadership, backend: Backend) {
         self.state = state
@@ -53,8 +55,9 @@ package final class Proposals: Component {
     /// Number of proposals that wait to be applied, including the member's own.
     package var pendingCount: Int { pending.count }
 
-    /// Their approximate size in bytes. A proposal remains after its client has cancelled the call.
-    package var pendingByteCount: Int { pending.byteCount }
+    /// Approximate size in bytes of the pending puts, deletions and transactions of clients. A proposal remains after
+    /// its client has cancelled the call.
+    package var writeByteCount: Int { pending.byteCount(of: .writes) }
 
     /// Request ID of the latest proposal of this member.
     package var lastRequestID: UInt64 { state.requestIDs.last }
@@ -136,21 +139,27 @@ package final class Proposals: Component {
         header.authRevision = credentials.authRevision
         let data = ProposalEncoder.entry(field: proposal.field.rawValue, payload: proposal.payload, header: header)
         guard data.count <= state.settings.maxRequestByteCount else { throw .requestTooLarge }
-        if case .client = waiter { try checkRoom(forByteCount: data.count) }
+        let pool = PendingProposals.Pool(proposal, waiter)
+        try checkRoom(in: pool, forByteCount: data.count)
         do throws(Raft.ProposalError) {
             _ = try state.raft.propose(type: .normal, data: data)
         } catch {
             try hold(header.id, data, error)
         }
-        pending.add(header.id, waiter, byteCount: data.count, deadline: state.requestDeadline)
+        pending.add(header.id, waiter, byteCount: data.count, in: pool, deadline: state.requestDeadline)
     }
 
     /// Limits the memory of clients' proposals while the disk is slower than the clients. Small proposals have twice
     /// the room, so that large ones cannot exclude leases and locks.
-    private func checkRoom(forByteCount byteCount: Int) throws(EtcdError) {
-        let share = byteCount > Self.smallByteCount ? 1 : 2
-        guard pending.byteCount / share >= state.settings.maxPendingByteCount else { return }
-        throw .tooManyRequests
+    private func checkRoom(in pool: PendingProposals.Pool, forByteCount byteCount: Int) throws(EtcdError) {
+        let limit =
+            switch pool {
+            case .writes: state.settings.maxPendingWriteByteCount
+            case .other: Self.maxOtherByteCount
+            case .own: Int.max
+            }
+        let factor = byteCount > Self.smallByteCount ? 1 : 2
+        guard pending.byteCount(of: pool) / factor < limit else { throw .tooManyRequests }
     }
 
     /// Holds a proposal if there is no leader. Throws if Raft rejected it for another reason.
@@ -169,6 +178,8 @@ package final class Proposals: Component {
 
     /// Proposes the held proposals in their original order, except those that have timed out.
     func leaderChanged() {
+        // Proposals that were lost with the previous leader must not delay new ones until their timeout.
+        pending.forgetSizes()
         guard !held.isEmpty else { return }
         let proposals = held
         held = []
@@ -239,9 +250,30 @@ package final class Proposals: Component {
 
 /// Waiters for proposals that are not applied yet, by request ID, with their deadlines.
 struct PendingProposals {
+    /// Proposals that share a limit, so that no kind can exclude another.
+    enum Pool: Int, CaseIterable {
+        /// The requests that wait for admission before they are proposed.
+        case writes
+        /// All other requests of clients.
+        case other
+        /// Changes of the member itself.
+        case own
+
+        init(_ proposal: Proposal, _ waiter: Proposals.Waiter) {
+            self =
+                switch (waiter, proposal.field) {
+                case (.component, _): .own
+                case (.client(let token), .put), (.client(let token), .deleteRange), (.client(let token), .txn):
+                    token.requester == .call ? .writes : .other
+                case (.client, _): .other
+                }
+        }
+    }
+
     private struct Entry {
         var waiter: Proposals.Waiter
-        let byteCount: Int
+        let pool: Pool
+        var byteCount: Int
         var deadline: UInt64
     }
 
@@ -256,8 +288,8 @@ struct PendingProposals {
     private static let overheadByteCount = 256
 
     private var entries: [UInt64: Entry] = [:]
-    /// Approximate memory of all proposals in bytes.
-    private(set) var byteCount = 0
+    /// Approximate memory of the proposals in bytes, by the raw value of their `Pool`.
+    private var byteCounts = Pool.allCases.map { _ in 0 }
     /// Request IDs in the order of their deadlines. All proposals have the same timeout, so this is also the order of
     /// their arrival. Applied proposals are removed once they are the first.
     private var queue: Deque<UInt64> = []
@@ -266,11 +298,20 @@ struct PendingProposals {
 
     var count: Int { entries.count }
 
+    func byteCount(of pool: Pool) -> Int { byteCounts[pool.rawValue] }
+
+    /// Stops counting the memory of the current proposals.
+    mutating func forgetSizes() {
+        for requestID in queue { entries[requestID]?.byteCount = 0 }
+        byteCounts = Pool.allCases.map { _ in 0 }
+    }
+
     /// - Parameter deadline: In nanoseconds of the monotonic clock; not earlier than those added before.
-    mutating func add(_ requestID: UInt64, _ waiter: Proposals.Waiter, byteCount: Int, deadline: UInt64) {
-        let entry = Entry(waiter: waiter, byteCount: byteCount + Self.overheadByteCount, deadline: deadline)
+    mutating func add(_ requestID: UInt64, _ waiter: Proposals.Waiter, byteCount: Int, in pool: Pool, deadline: UInt64)
+    {
+        let entry = Entry(waiter: waiter, pool: pool, byteCount: byteCount + Self.overheadByteCount, deadline: deadline)
         entries[requestID] = entry
-        self.byteCount += entry.byteCount
+        byteCounts[pool.rawValue] += entry.byteCount
         queue.append(requestID)
         earliestDeadline = min(earliestDeadline, deadline)
     }
@@ -281,11 +322,11 @@ struct PendingProposals {
     /// Removes and returns the waiter of a proposal; nil if there is none.
     mutating func take(_ requestID: UInt64) -> Proposals.Waiter? {
         guard let entry = entries.removeValue(forKey: requestID) else { return nil }
-        byteCount -= entry.byteCount
+        byteCounts[entry.pool.rawValue] -= entry.byteCount
         // Most proposals are applied in the order of their arrival.
         if queue.first == requestID { queue.removeFirst() }
         if entries.isEmpty {
-            assertAlways(byteCount == 0, "only pending proposals have memory")
+            assertAlways(byteCount(of: entry.pool) == 0, "only pending proposals have memory")
             queue.removeAll(keepingCapacity: true)
             earliestDeadline = .max
         }
@@ -312,7 +353,7 @@ struct PendingProposals {
                 } else {
                     expired.append(Expired(requestID: requestID, waiter: entry.waiter, deadline: entry.deadline))
                     entries[requestID] = nil
-                    byteCount -= entry.byteCount
+                    byteCounts[entry.pool.rawValue] -= entry.byteCount
                 }
             }
             queue.removeFirst()

@@ -107,8 +107,9 @@ struct NodeOpening {
             unixNanoseconds: unixNanoseconds)
         for event in replay.events { state.emit(.event(event)) }
         // The process may have ended before a required snapshot was recorded. The store can contain the entry although
-        // no snapshot record covers it yet.
-        let isForced = applier.cluster.isSchemaAhead && LogIndex(log.snapshot.index) < store.appliedIndex
+        // no snapshot record covers it yet. A long log, such as that of etcd, must not be loaded at every start.
+        let isLong = log.entries.reduce(0) { $0 + ($1.data?.count ?? 0) } >= settings.snapshotByteCount
+        let isForced = (applier.cluster.isSchemaAhead || isLong) && LogIndex(log.snapshot.index) < store.appliedIndex
         let node = Node(
             state, snapshotIndex: LogIndex(log.snapshot.index),
             forcedSnapshotIndex: replay.forcedSnapshotIndex ?? (isForced ? store.appliedIndex : nil), isNew: log.isNew)
