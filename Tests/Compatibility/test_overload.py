@@ -1,7 +1,8 @@
-"""One user sends more lists than the member can serve."""
+"""Clients send more than the member can serve, or more than they are permitted to."""
 import grpc
 import pytest
 
+from support.cluster import Cluster, Settings
 from support.messages import encode
 from support.servers import Server, log_records, wait_until
 
@@ -51,3 +52,31 @@ def test_large_requests_of_a_stranger_do_not_reach_the_log():
         for path in ("/v3lockpb.Lock/Unlock", "/etcdserverpb.KV/Put", "/etcdserverpb.Auth/RoleDelete"):
             assert "user name is empty" in client.unary(path, request)[1]
         assert server.metric("etcd_server_proposals_committed_total") == before
+
+
+def test_a_follower_that_is_behind_checks_current_permissions():
+    """Each request waits in the follower's socket while the leader changes the state."""
+    def call_behind(change, path, request, metadata=()):
+        follower.pause()
+        change()
+        future = reader.channel.unary_unary(path).future(request, 30, metadata)
+        follower.resume()
+        return future.details() if future.exception() else future.result()
+
+    def as_root(method, request):
+        assert writer.unary("/etcdserverpb." + method, request, metadata=tokens[b"root"])[0] == 0
+
+    with Cluster(["martlet"] * 3, Settings(election=3000, flags=["--bcrypt-cost=4"])) as cluster:
+        follower = cluster.followers()[0]
+        with cluster.leader().client() as writer, follower.client() as reader:
+            for name in (b"root", b"guest"):
+                writer.call("Auth/UserAdd", name=name, password=name)
+            writer.call("Auth/UserGrantRole", user=b"root", role=b"root")
+            writer.call("Lease/LeaseGrant", ID=1, TTL=600)
+            writer.call("Auth/AuthEnable")
+            tokens = {name: [("token", reader.call("Auth/Authenticate", name=name, password=name)["token"].decode())] for name in (b"root", b"guest")}
+            put = encode("etcdserverpb.PutRequest", {"key": b"secret", "value": bytes(1 << 20), "lease": 1})
+            keys = encode("etcdserverpb.LeaseTimeToLiveRequest", {"ID": 1, "keys": True})
+            assert call_behind(lambda: as_root("KV/Put", put), "/etcdserverpb.Lease/LeaseTimeToLive", keys, tokens[b"guest"]) == "etcdserver: permission denied"
+            response = call_behind(lambda: (as_root("KV/Put", put), as_root("Auth/AuthDisable", b"")), "/etcdserverpb.KV/Put", encode("etcdserverpb.PutRequest", {"key": bytes(20_000)}))
+            assert isinstance(response, bytes), response

@@ -56,8 +56,11 @@ extension TestCluster {
         #expect(cluster.up.allSatisfy { $0.node.applier.leases.leaseIDs.isEmpty })
     }
 
-    @Test func everyMemberReturnsTheLeadersTimeToLive() throws {
-        let cluster = try TestCluster.ready()
+    @Test(arguments: [0, 1000])
+    func everyMemberReturnsTheLeadersTimeToLive(maxForwardedKeyByteCount: Int) throws {
+        var settings = TestCluster.settings
+        settings.maxForwardedKeyByteCount = maxForwardedKeyByteCount
+        let cluster = try TestCluster.ready(settings: settings)
         defer { cluster.close() }
         let follower = try cluster.followers()[0]
         try cluster.grant(7, ttl: 60, at: follower)

@@ -32,6 +32,8 @@ package final class LeaseKeeper: Component {
         var deadline: UInt64
         /// Whether the request comes from another member, on behalf of its client.
         var isForPeer = false
+        /// The client that requests keys; nil if no permission is needed.
+        var reader: Sender?
     }
 
     let state: NodeState
@@ -97,10 +99,11 @@ package final class LeaseKeeper: Component {
     {
         // A stranger must not wait in the queue of lists.
         guard permits(.leaseTimeToLive(LeaseTimeToLiveRequest()), sender, token) else { return }
-        let request = request(LeaseID(message.id), .timeToLive(keys: message.keys), token)
+        var request = request(LeaseID(message.id), .timeToLive(keys: message.keys), token)
         guard message.keys, state.applier.auth.isEnabled else { return route(request) }
+        request.reader = sender
         // The check takes time for each key, so it waits for its turn like the list.
-        lists.respond(token, count: listCount(of: request.id)) { [unowned self] in
+        lists.respond(token, count: listCount(of: request.id)) { [unowned self, request] in
             if permits(.leaseTimeToLive(message), sender, token) { route(request) }
             return nil
         }
@@ -178,12 +181,14 @@ package final class LeaseKeeper: Component {
     /// rejected instead, so that no request is forwarded twice.
     private func forward(_ request: Request) {
         if request.isForPeer { return state.reject(request.token, .notPrimary) }
+        let usesOwnKeys = request.kind == .timeToLive(keys: true) && hasLongKeys(request.id)
         let kind: PeerRequest.Kind
         switch request.kind {
         case .renewal: kind = .renewLease(request.id)
-        case .timeToLive:
+        case .timeToLive(let wantsKeys):
             var message = LeaseTimeToLiveRequest()
             message.id = request.id.rawValue
+            message.keys = wantsKeys && !usesOwnKeys
             kind = .leaseTimeToLive(message)
         }
         leaderRequests.forward(kind, request.token, deadline: request.deadline) { [unowned self] outcome in
@@ -192,9 +197,9 @@ package final class LeaseKeeper: Component {
             case .response(.success(.leaseRenewed(let ttlSeconds))): respondRenewal(request, ttlSeconds: ttlSeconds)
             case .response(.success(.leaseTimeToLive(var response))):
                 response.header = nil
-                if request.kind == .timeToLive(keys: true) {
+                if usesOwnKeys {
                     respond(request, addingKeysTo: response)
-                } else {
+                } else if mayRead(request, keys: response.keys) {
                     state.respond(request.token, response)
                 }
             case .response(.failure(.rejected(status: 404, text: _))): respondNoLease(request)
@@ -209,12 +214,36 @@ package final class LeaseKeeper: Component {
     private func respond(_ request: Request, addingKeysTo response: LeaseTimeToLiveResponse) {
         let list = { [unowned self] in
             lists.respond(request.token, count: listCount(of: request.id)) { [unowned self] in
-                if let lease = state.applier.leases.lease(request.id) { return .keys(response, lease) }
+                if let lease = state.applier.leases.lease(request.id) { return keys(of: lease, response, request) }
                 respondNoLease(request)
                 return nil
             }
         }
         if Canary.leaseKeysOutdated.isChosen { list() } else { afterCommittedEntries(request, list) }
+    }
+
+    private func hasLongKeys(_ id: LeaseID) -> Bool {
+        var remaining = state.settings.maxForwardedKeyByteCount
+        // Each key also needs memory for its array.
+        return state.applier.leases.lease(id)?.unorderedKeys.contains { key in
+            remaining -= key.count + 32
+            return remaining < 0
+        } == true
+    }
+
+    private func keys(of lease: Lease, _ response: LeaseTimeToLiveResponse, _ request: Request) -> LeaseList? {
+        mayRead(request, keys: lease.unorderedKeys) ? .keys(response, lease) : nil
+    }
+
+    /// Checks the keys of a response, which can be newer than those at the request's arrival. Rejects the request
+    /// otherwise.
+    private func mayRead(_ request: Request, keys: some Sequence<Bytes>) -> Bool {
+        guard let reader = request.reader else { return true }
+        return keys.allSatisfy { key in
+            var range = RangeRequest()
+            range.key = key
+            return permits(.operation(.range(range)), reader, request.token)
+        }
     }
 
     private func listCount(of id: LeaseID) -> Int { state.applier.leases.lease(id).map(LeaseLists.count) ?? 0 }
@@ -227,7 +256,9 @@ package final class LeaseKeeper: Component {
         case .timeToLive(keys: false): state.respond(request.token, timeToLive(at: index))
         case .timeToLive(keys: true):
             lists.respond(request.token, count: listCount(of: request.id)) { [unowned self] in
-                indexToServe(request).map { .keys(timeToLive(at: $0), state.applier.leases.lease(at: $0)) }
+                indexToServe(request).flatMap {
+                    keys(of: state.applier.leases.lease(at: $0), timeToLive(at: $0), request)
+                }
             }
         }
     }

@@ -202,6 +202,8 @@ package struct ClusterSettings: Equatable, Sendable {
             settings.space.retainedRevisionCount = Int64(spaceRetention)
             (settings.space.defragmentationPercent, settings.space.disarmsAlarm) = (30, true)
         }
+        // A follower lists its own keys if a lease has several.
+        settings.maxForwardedKeyByteCount = 64
         if quotaByteCount > 0 { settings.bootstrapDefragmentationByteCount = 1 }
         if autoCompactionRevisions > 0 {
             settings.autoCompactionMode = .revision

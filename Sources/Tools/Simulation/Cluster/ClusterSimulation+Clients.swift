@@ -111,17 +111,18 @@ extension ClusterSimulation {
         try drain(index)
     }
 
-    /// Checks that the keys of a lease are those at the revision of the response, and that this is not outdated.
+    /// Checks that the keys of a lease are those at a revision between the request and the response.
     private func checkLeaseKeys(_ reply: EncodedResponse, leastRevision: Int64) throws(SimulationFailure) {
         guard let response = try? LeaseTimeToLiveResponse(decoding: reply.body) else {
             throw SimulationFailure("the time to live of a lease cannot be decoded")
         }
-        guard response.ttl >= 0, reply.revision >= committed.model.compactedRevision else { return }
-        let keys = committed.model.records([0], [0], at: reply.revision).filter { $0.lease == response.id }.map(\.key)
-        guard reply.revision >= leastRevision, response.keys == keys else {
-            throw SimulationFailure(
-                "lease \(response.id), requested at revision \(leastRevision), has wrong keys at \(reply.revision)")
+        let model = committed.model
+        guard response.ttl >= 0, leastRevision >= model.compactedRevision else { return }
+        for revision in leastRevision...model.revision {
+            let keys = model.records([0], [0], at: revision).filter { $0.lease == response.id }.map(\.key)
+            if keys == response.keys { return }
         }
+        throw SimulationFailure("lease \(response.id) has keys that it did not have since revision \(leastRevision)")
     }
 
     private func maintain(_ index: Int, _ token: CallNumber) throws(SimulationFailure) {
