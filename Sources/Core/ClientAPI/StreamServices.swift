@@ -187,11 +187,12 @@ final class ObserveService: StreamService {
     }
 
     func received(_ message: RawSpan, _ call: CallID) throws(EtcdError) {
+        try locks.checkRoom(forByteCount: message.byteCount)
         locks.observe(try decode(decoder, LeaderRequest.self, message), RequestToken(call))
     }
 
     func sendNext(_ call: CallID) -> StreamState {
-        if responder.admitMessage(on: call), let leader = locks.nextLeader(RequestToken(call)) {
+        if let leader = locks.nextLeader(RequestToken(call)) {
             responder.send(call, revision: leader.revision, body: leader.body)
         }
         return .open

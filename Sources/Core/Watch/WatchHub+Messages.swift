@@ -31,10 +31,15 @@ extension WatchHub {
         return nil
     }
 
-    /// Returns whether all events of a watcher together are shorter than a number of bytes. Returns false if this needs
-    /// a search or the store.
+    /// Returns whether the next events of a watcher together are shorter than a number of bytes. Returns false if this
+    /// needs a search or the store.
     private func hasShortEvents(_ watcher: Watcher, byteCount: Int) -> Bool {
-        guard watcher.held.isEmpty, watcher.unlistedSequences == nil else { return false }
+        guard watcher.held.isEmpty else {
+            let budget = byteCount - Self.headerByteCount
+            return !watcher.wantsPrevious && watcher.held.count <= settings.notedEventCount
+                && watcher.held.reduce(0) { $0 + $1.byteCount(withPrevious: false) } < budget
+        }
+        guard watcher.unlistedSequences == nil else { return false }
         let events = watcher.logSequences.lazy.filter { $0 >= self.log.firstSequence }.map { self.log[$0] }
         return events.reduce(Self.headerByteCount) { $0 + $1.byteCount(withPrevious: watcher.wantsPrevious) }
             < byteCount

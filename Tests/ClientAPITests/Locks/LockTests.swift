@@ -37,6 +37,23 @@ import Testing
         #expect(member.error(call) == "etcdserver: the applied request is not the proposed one")
     }
 
+    @Test func waitingCallsWithLongValuesAreLimited() throws {
+        let value = String(repeating: "v", count: 1 << 20)
+        let owner = member.lock("l", lease: 1)
+        member.settle()
+        let calls = (0..<65).map { _ in
+            defer { member.settle() }
+            return member.campaign("l", lease: 2, value)
+        }
+        #expect(try member.lockKey(owner) == "l/1" && calls.dropLast().allSatisfy { member.result($0) == nil })
+        #expect(member.error(calls[64]) == "etcdserver: too many requests")
+        let short = member.campaign("l", lease: 3, "v")
+        member.cancel(calls[0])
+        let next = member.campaign("l", lease: 4, value)
+        member.settle()
+        #expect(member.result(short) == nil && member.result(next) == nil)
+    }
+
     @Test func keysEndWithTheLeaseInHexadecimal() throws {
         for (lease, key) in [(Int64(26957), "/694d"), (-7, "/-7"), (.min, "/-8000000000000000")] {
             try member.grant(lease)

@@ -151,7 +151,7 @@ extension LockManager {
     func nextLeader(_ caller: RequestToken) -> EncodedResponse? {
         guard case (let token, var observation)? = observation(of: caller) else { return nil }
         if observation.pending.isEmpty, observation.step == .waitingForMemory {
-            readLeader(observation, token)
+            if node.responses.admitMessage(on: caller) { readLeader(observation, token) }
             return nil
         }
         while observation.pending.isEmpty, observation.isWatchReady {

@@ -90,7 +90,7 @@ package final class ResponseBudget: Component {
     /// joined copy, and two copies of the longer JSON, not all at once.
     private static let gatewayFactor = 4
     /// Approximate length in bytes of the field names of a record in JSON.
-    private static let jsonRecordByteCount = 80
+    private static let jsonRecordByteCount = 72
     /// Maximum number of waiting streams that continue per step.
     private static let maxResumedCount = 64
 
@@ -128,7 +128,8 @@ package final class ResponseBudget: Component {
     /// Returns the charge for a response in bytes. The gateway later reports the actual length of its JSON.
     private func memory(of size: Size, _ token: RequestToken) -> Int {
         guard token.isGateway else { return size.memoryByteCount }
-        return max(size.memoryByteCount, size.byteCount * 3 / 2 + size.recordCount * Self.jsonRecordByteCount)
+        let json = size.byteCount * 4 / 3 + max(size.byteCount / 6, size.recordCount * Self.jsonRecordByteCount)
+        return max(size.memoryByteCount, json)
     }
 
     /// Returns the greatest memory that a response needs at any time, in bytes.
