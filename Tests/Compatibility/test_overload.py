@@ -41,16 +41,19 @@ def test_other_users_keep_their_share(front_ends, monkeypatch):
             assert b"\x0a\x01z" in reader.unary(RANGE, b"\x0a\x01z", metadata=[("token", token)])[2]
 
 
-def test_large_requests_of_a_stranger_do_not_reach_the_log():
+def test_large_denied_requests_do_not_reach_the_log():
     with Server(flags=["--bcrypt-cost", "4"]) as server, server.client() as client:
         client.call("Auth/UserAdd", name=b"root", password=b"r")
         client.call("Auth/UserGrantRole", user=b"root", role=b"root")
+        client.call("Auth/UserAdd", name=b"guest", password=b"g")
         client.call("Auth/AuthEnable")
+        guest = [("token", client.call("Auth/Authenticate", name=b"guest", password=b"g")["token"].decode())]
         before = server.metric("etcd_server_proposals_committed_total")
         # The first field of each request is a key or a name.
         request = encode("etcdserverpb.PutRequest", {"key": b"k" * 20_000})
         for path in ("/v3lockpb.Lock/Unlock", "/etcdserverpb.KV/Put", "/etcdserverpb.Auth/RoleDelete"):
             assert "user name is empty" in client.unary(path, request)[1]
+            assert "permission denied" in client.unary(path, request, metadata=guest)[1]
         assert server.metric("etcd_server_proposals_committed_total") == before
 
 
@@ -80,3 +83,15 @@ def test_a_follower_that_is_behind_checks_current_permissions():
             assert call_behind(lambda: as_root("KV/Put", put), "/etcdserverpb.Lease/LeaseTimeToLive", keys, tokens[b"guest"]) == "etcdserver: permission denied"
             response = call_behind(lambda: (as_root("KV/Put", put), as_root("Auth/AuthDisable", b"")), "/etcdserverpb.KV/Put", encode("etcdserverpb.PutRequest", {"key": bytes(20_000)}))
             assert isinstance(response, bytes), response
+
+
+@pytest.mark.parametrize("path", ["/v3electionpb.Election/Leader", "/etcdserverpb.KV/RangeStream"])
+def test_large_reads_without_admission_are_limited_while_they_wait_for_a_quorum(path):
+    with Cluster(["martlet"] * 2, Settings(election=5000, flags=["--etcd-version=3.7"])) as cluster, cluster.leader().client() as client:
+        follower = cluster.followers()[0]
+        follower.pause()
+        request = encode("etcdserverpb.RangeRequest", {"key": bytes(1 << 20)})
+        calls = [client.channel.unary_unary(path).future(request, 60) for _ in range(70)]
+        first = wait_until(lambda: next((call for call in calls if call.done()), None))
+        follower.resume()
+        assert (first.code(), first.details()) == (grpc.StatusCode.RESOURCE_EXHAUSTED, "etcdserver: too many requests")

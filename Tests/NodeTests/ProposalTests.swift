@@ -61,6 +61,9 @@ import Testing
         cluster.isolate(old)
         let token = follower.put("lost")
         #expect(follower.node.proposals.writeByteCount > 0)
+        follower.node.proposals.connected(old.node.memberID)
+        #expect(follower.node.proposals.writeByteCount == 0)
+        follower.put("lost, too")
         try cluster.advance(until: "a new leader") { _ in
             ![.none, old.node.memberID].contains(follower.node.raft.leader)
         }

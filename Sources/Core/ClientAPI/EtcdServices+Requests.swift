@@ -40,24 +40,16 @@ extension EtcdServices {
             .userChangePassword, .userGrantRole, .userRevokeRole, .roleAdd, .roleGet, .roleList, .roleDelete,
             .roleGrantPermission, .roleRevokePermission:
             try dispatchUsers(method, message, token)
-        case .lock, .unlock, .campaign, .proclaim, .leader, .resign: try dispatchLocks(method, message, token)
-        case .prefixes:
-            try node.statistics.prefixes(try decode(PrefixesRequest.self, message), from: sender(token), token)
-        case .defragment: try defragment(message, token)
-        case .rangeStream, .watch, .leaseKeepAlive, .snapshot, .observe: unreachable("a stream is not a unary call")
-        }
-    }
-
-    private func dispatchLocks(_ method: EtcdMethod, _ message: RawSpan, _ token: RequestToken) throws(EtcdError) {
-        try locks.checkRoom(forByteCount: message.byteCount)
-        switch method {
         case .lock: locks.lock(try decode(LockRequest.self, message), token)
         case .unlock: locks.unlock(try decode(UnlockRequest.self, message), token)
         case .campaign: locks.campaign(try decode(CampaignRequest.self, message), token)
         case .proclaim: locks.proclaim(try decode(ProclaimRequest.self, message), token)
         case .leader: locks.leader(try decode(LeaderRequest.self, message), token)
         case .resign: locks.resign(try decode(ResignRequest.self, message), token)
-        default: unreachable("the method belongs to locks or elections")
+        case .prefixes:
+            try node.statistics.prefixes(try decode(PrefixesRequest.self, message), from: sender(token), token)
+        case .defragment: try defragment(message, token)
+        case .rangeStream, .watch, .leaseKeepAlive, .snapshot, .observe: unreachable("a stream is not a unary call")
         }
     }
 

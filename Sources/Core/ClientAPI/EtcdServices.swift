@@ -50,6 +50,7 @@ package final class EtcdServices: CallHandler {
     private var earlyMessages = EarlyMessages()
     private var leaders: LeaderMonitor
     private var leaderless: LeaderlessRequests
+    private var unadmitted = UnadmittedRequests()
     /// Number of calls by client version.
     package private(set) var clientVersions = ClientVersionCounts()
     /// Number of watch and lease keep-alive streams that ended because of an invalid request.
@@ -108,6 +109,7 @@ package final class EtcdServices: CallHandler {
 
     func execute(_ method: EtcdMethod, _ message: RawSpan, _ call: CallID) {
         do throws(EtcdError) {
+            try unadmitted.add(call, method, byteCount: message.byteCount)
             try dispatch(method, message, RequestToken(call))
             executeLockEffects()
         } catch {
@@ -240,6 +242,7 @@ package final class EtcdServices: CallHandler {
         if case .failure = outcome { node.cancel(RequestToken(call)) }
         node.users.release(RequestToken(call))
         admission.end(call)
+        unadmitted.end(call)
         audit?.end(call, outcome)
         responder.release(call)
     }
@@ -335,6 +338,11 @@ package final class EtcdServices: CallHandler {
         guard let stream = stream(call), let method = EtcdMethod(rawValue: method.rawValue),
             admit(call, method, message)
         else { return }
+        do throws(EtcdError) {
+            try unadmitted.add(call, method, byteCount: message.byteCount)
+        } catch {
+            return fail(call, error)
+        }
         stream.opened(call)
         if !isEarly(call, method, message) { deliver(message, call, stream) }
     }

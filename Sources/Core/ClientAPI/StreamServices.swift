@@ -187,7 +187,6 @@ final class ObserveService: StreamService {
     }
 
     func received(_ message: RawSpan, _ call: CallID) throws(EtcdError) {
-        try locks.checkRoom(forByteCount: message.byteCount)
         locks.observe(try decode(decoder, LeaderRequest.self, message), RequestToken(call))
     }
 

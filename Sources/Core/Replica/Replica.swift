@@ -96,7 +96,9 @@ package final class Replica {
         switch event {
         case .messages(let messages, _): for message in messages { node.receive(message) }
         case .unreachable(let id): node.peers.unreachable(id)
-        case .connected(let id): node.peers.connected(id)
+        case .connected(let id):
+            node.peers.connected(id)
+            node.proposals.connected(id)
         case .disconnected(let id): node.peers.disconnected(id)
         case .responded(let number, let result): node.peerRequests.completed(number, result)
         case .call(let call): peerAPI.handle(call)

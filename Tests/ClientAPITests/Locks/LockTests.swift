@@ -46,12 +46,26 @@ import Testing
             return member.campaign("l", lease: 2, value)
         }
         #expect(try member.lockKey(owner) == "l/1" && calls.dropLast().allSatisfy { member.result($0) == nil })
-        #expect(member.error(calls[64]) == "etcdserver: too many requests")
+        #expect(member.result(calls[64]) == .failure(.overloaded))
         let short = member.campaign("l", lease: 3, "v")
         member.cancel(calls[0])
         let next = member.campaign("l", lease: 4, value)
         member.settle()
         #expect(member.result(short) == nil && member.result(next) == nil)
+    }
+
+    @Test func cancelledCallsDeleteTheirKeysWhileOtherProposalsAreRejected() throws {
+        let name = String(repeating: "l", count: 2000)
+        let owner = member.lock(name, lease: 1)
+        let waiter = member.lock(name, lease: 2)
+        member.settle()
+        for _ in 0..<33 { _ = member.campaign("other", lease: 4, String(repeating: "v", count: 1 << 20)) }
+        let rejected = member.lock(name, lease: 3)
+        member.runWithoutLog()
+        #expect(member.error(rejected) == "etcdserver: too many requests")
+        member.cancel(waiter)
+        member.settle()
+        #expect(try member.keys(name).map(\.key.text) == [member.lockKey(owner)])
     }
 
     @Test func keysEndWithTheLeaseInHexadecimal() throws {

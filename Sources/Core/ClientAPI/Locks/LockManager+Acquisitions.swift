@@ -30,7 +30,6 @@ extension LockManager {
         switch acquisition.step {
         case .grantingLease:
             acquisition.lease = LeaseID(try decodeApplied(LeaseGrantResponse.self, response.body).id)
-            if acquisition.isCancelled { throw .canceled }
             putKey(acquisition, token)
         case .puttingKey:
             try keyPut(&acquisition, token, decodeApplied(TxnResponse.self, response.body), revision: response.revision)
@@ -167,12 +166,12 @@ extension LockManager {
     ///   key once it exists.
     func cancel(_ acquisition: Acquisition, _ token: RequestToken) -> Bool {
         switch acquisition.step {
-        case .grantingLease, .puttingKey, .updatingValue:
+        case .puttingKey, .updatingValue:
             var acquisition = acquisition
             acquisition.isCancelled = true
             update(token, .acquiring(acquisition))
             return false
-        case .comparingValue, .readingQueue: break
+        case .grantingLease, .comparingValue, .readingQueue: break
         case .watchingPredecessor: node.watches.close(token)
         }
         deleteKey(of: acquisition, from: sender(token))
@@ -184,6 +183,8 @@ extension LockManager {
     func deleteKey(of acquisition: Acquisition, from sender: Sender) {
         guard acquisition.createRevision > 0 else { return }
         let txn = LockRequests.delete(acquisition.key, createRevision: acquisition.createRevision)
-        node.clientProposals.propose(.txn(txn), as: Proposal(.txn, txn), from: sender, nextToken())
+        var proposal = Proposal(.txn, txn)
+        proposal.isCleanup = true
+        node.clientProposals.propose(.txn(txn), as: proposal, from: sender, nextToken())
     }
 }

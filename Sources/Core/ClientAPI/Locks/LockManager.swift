@@ -32,12 +32,6 @@ final class LockManager {
     private var tokens: [RequestToken: RequestToken] = [:]
     private var effects: [Effect] = []
     private var nextTokenNumber: UInt64 = 1
-    /// Total size in bytes of the names and values of the calls.
-    private var byteCount = 0
-
-    /// Total size in bytes above which only small requests are accepted, and their maximum size.
-    private static let maxByteCount = 64 << 20
-    private static let smallByteCount = 16 << 10
 
     /// - Parameter identify: Returns the sender of a client's call.
     init(node: Node, identify: @escaping (RequestToken) -> Sender) {
@@ -92,7 +86,7 @@ final class LockManager {
         default: break
         }
         node.cancel(token)
-        _ = remove(token)
+        calls[token] = nil
     }
 
     /// Ends all calls with an error before the member shuts down.
@@ -111,21 +105,12 @@ final class LockManager {
 
     // MARK: Calls in progress
 
-    /// Checks that there is memory for a call whose request has this size in bytes. Such a call can wait for days, and
-    /// is not subject to admission.
-    func checkRoom(forByteCount byteCount: Int) throws(EtcdError) {
-        guard byteCount > Self.smallByteCount, self.byteCount >= Self.maxByteCount else { return }
-        throw EtcdError(.unknown, EtcdError.tooManyRequests.message)
-    }
-
     /// Starts a call.
     ///
     /// - Returns: The token for its requests to the node.
     func begin(_ caller: RequestToken, _ progress: LockCall.Progress) -> RequestToken {
         let token = nextToken()
-        calls[token] = LockCall(
-            caller: caller, sender: identify(caller), byteCount: progress.byteCount, progress: progress)
-        byteCount += progress.byteCount
+        calls[token] = LockCall(caller: caller, sender: identify(caller), progress: progress)
         tokens[caller] = token
         return token
     }
@@ -195,7 +180,6 @@ final class LockManager {
 
     private func remove(_ token: RequestToken) -> LockCall? {
         guard let call = calls.removeValue(forKey: token) else { return nil }
-        byteCount -= call.byteCount
         if tokens[call.caller] == token { tokens[call.caller] = nil }
         return call
     }

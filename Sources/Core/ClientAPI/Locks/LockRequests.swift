@@ -133,8 +133,6 @@ struct LockCall {
     let caller: RequestToken
     /// The last valid identity of the client, whose permissions the call's requests need.
     var sender: Sender
-    /// Size in bytes of its names and values at its start.
-    let byteCount: Int
     var progress: Progress
 
     enum Progress {
@@ -150,16 +148,6 @@ struct LockCall {
         case acquiring(Acquisition)
         /// Observe: following an election.
         case observing(Observation)
-
-        /// Size in bytes of the names and values that the call retains.
-        var byteCount: Int {
-            switch self {
-            case .unlocking, .findingLeader, .resigning: 0
-            case .proclaiming(let proclamation): proclamation.request.encoded().count
-            case .acquiring(let acquisition): acquisition.prefix.count + acquisition.value.count
-            case .observing(let observation): observation.prefix.count
-            }
-        }
     }
 }
 

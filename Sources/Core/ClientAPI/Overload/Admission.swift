@@ -235,6 +235,33 @@ struct LeaderlessRequests {
     }
 }
 
+/// Limits the memory of the calls that `Admission` does not count. They keep their requests while they wait for a
+/// quorum, or for days for a lock.
+struct UnadmittedRequests {
+    /// Total size of the large requests in bytes, above which only small ones are accepted.
+    private static let maxByteCount = 64 << 20
+
+    private var byteCounts: [CallID: Int] = [:]
+    private var totalByteCount = 0
+
+    /// Counts a request until `end`. A repeated call has no effect.
+    ///
+    /// - Throws: `overloaded`.
+    mutating func add(_ call: CallID, _ method: EtcdMethod, byteCount: Int) throws(EtcdError) {
+        switch method {
+        case .range, .put, .deleteRange, .txn: return
+        default: guard byteCount > Admission.callByteCount, byteCounts[call] == nil else { return }
+        }
+        guard totalByteCount < Self.maxByteCount else { throw .overloaded }
+        byteCounts[call] = byteCount
+        totalByteCount += byteCount
+    }
+
+    mutating func end(_ call: CallID) {
+        if totalByteCount > 0 { totalByteCount -= byteCounts.removeValue(forKey: call) ?? 0 }
+    }
+}
+
 extension EtcdServices {
     /// Maximum number of waiting requests that are executed per round of the loop.
     private static let maxAdmittedCount = 256

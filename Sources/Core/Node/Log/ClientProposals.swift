@@ -10,12 +10,12 @@ internal import Store
 /// Some etcd releases execute entries that current ones reject (`docs/internals/apply-rules.md`). Such an entry would
 /// make the members of a mixed cluster diverge, so this member rejects the request without proposing it.
 package final class ClientProposals {
-    /// Size of a stranger's request in bytes, and number of pending proposals, above which it is checked before it is
-    /// proposed. etcd writes it to the log first, where a flood fills the disk and delays the requests of users.
-    private static let maxStrangerByteCount = 1 << 10
+    /// Size of a request in bytes, and number of pending proposals, above which permissions are checked before the
+    /// proposal, too. A flood of denied requests would otherwise fill the disk, and exclude the permitted ones.
+    private static let maxUncheckedByteCount = 1 << 10
     private static let maxUncheckedCount = 1024
-    /// Approximate memory in bytes of the requests that wait for a second check, above which the first one is final.
-    private static let maxWaitingByteCount = 8 << 20
+    /// Approximate memory in bytes of the requests that wait for a second check, above which further ones are rejected.
+    private static let maxWaitingByteCount = 32 << 20
 
     private let state: NodeState
     private let proposals: Proposals
@@ -41,9 +41,9 @@ package final class ClientProposals {
         guard !hasTooLargeResponse(operation, sender, token) else { return state.reject(token, .responseTooLarge) }
         // The error about the size takes precedence.
         guard proposal.payload.count <= state.settings.maxRequestByteCount,
-            let error = rejection(of: operation, proposal, sender)
+            rejection(of: operation, proposal, sender) != nil
         else { return proposals.propose(proposal, from: sender, token) }
-        guard waitingByteCount < Self.maxWaitingByteCount else { return state.reject(token, error) }
+        guard waitingByteCount < Self.maxWaitingByteCount else { return state.reject(token, .tooManyRequests) }
         // This member may be behind: another one may have disarmed the alarm or granted the permission.
         let byteCount = proposal.payload.count + 256
         waitingByteCount += byteCount
@@ -80,9 +80,7 @@ package final class ClientProposals {
         do throws(EtcdError) {
             let credentials = try state.applier.auth.credentials(of: sender)
             if let error = state.applier.disputedRejection(of: operation, credentials) { return error }
-            let isCostly =
-                proposal.payload.count > Self.maxStrangerByteCount || proposals.pendingCount > Self.maxUncheckedCount
-            if isCostly, credentials.username.isEmpty {
+            if proposal.payload.count > Self.maxUncheckedByteCount || proposals.pendingCount > Self.maxUncheckedCount {
                 try state.check(.operation(operation), sender)
             }
             return nil

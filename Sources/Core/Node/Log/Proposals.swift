@@ -176,6 +176,11 @@ package final class Proposals: Component {
         heldByteCount += data.count
     }
 
+    /// Handles a new connection to a member. Proposals for the leader may have been lost with the previous one.
+    package func connected(_ member: MemberID) {
+        if member == state.raft.leader { pending.forgetSizes() }
+    }
+
     /// Proposes the held proposals in their original order, except those that have timed out.
     func leaderChanged() {
         // Proposals that were lost with the previous leader must not delay new ones until their timeout.
@@ -256,13 +261,14 @@ struct PendingProposals {
         case writes
         /// All other requests of clients.
         case other
-        /// Changes of the member itself.
+        /// Changes of the member itself, and cleanups.
         case own
 
         init(_ proposal: Proposal, _ waiter: Proposals.Waiter) {
             self =
                 switch (waiter, proposal.field) {
                 case (.component, _): .own
+                case _ where proposal.isCleanup: .own
                 case (.client(let token), .put), (.client(let token), .deleteRange), (.client(let token), .txn):
                     token.requester == .call ? .writes : .other
                 case (.client, _): .other
@@ -371,6 +377,9 @@ package struct Proposal: Sendable {
     package var field: Field
     /// The encoded request.
     package var payload: Bytes
+    /// Whether it reverts an earlier proposal of a client that has gone. No limit on pending proposals applies, because
+    /// nobody would repeat it.
+    package var isCleanup = false
 
     package init(_ field: Field, payload: Bytes) {
         self.field = field
