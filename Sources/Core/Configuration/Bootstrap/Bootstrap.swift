@@ -37,7 +37,7 @@ package struct Bootstrap {
         /// Checks that the running cluster expects this member.
         case joining(InitialCluster)
         /// Checks that this member has not served in the new cluster before.
-        case founding(InitialCluster)
+        case founding([InitialMember], own: MemberID, otherURLs: [String])
         case registering(ClusterRegistry)
         case finished
     }
@@ -94,8 +94,12 @@ package struct Bootstrap {
         let result: Result<Phase, BootstrapError>
         switch phase {
         case .listing: result = Result { () throws(BootstrapError) in try list(evaluation) }
-        case .founding(let cluster):
-            result = Result { () throws(BootstrapError) in try found(cluster, &node, evaluation) }
+        case .founding(let members, let id, let urls):
+            result = Result { () throws(BootstrapError) in
+                try RunningCluster(evaluation: evaluation).checkIsNew(id, at: urls)
+                node.clusterStart = .newCluster(members)
+                return .finished
+            }
         case .joining(let cluster):
             result = Result { () throws(BootstrapError) in
                 try RunningCluster(evaluation: evaluation).join(cluster, &node)
@@ -129,12 +133,13 @@ package struct Bootstrap {
         if !isExisting { try cluster.checkAdvertised(peerURLs, by: node.name, URLComparison(evaluation)) }
         try cluster.checkDuplicates()
         if isExisting { return .joining(cluster) }
-        guard case .registry(let token) = source else { return .founding(cluster) }
-        return .registering(ClusterRegistry(token: token, id: ownID(in: cluster), description: cluster.description))
+        guard case .registry(let token) = source else { return founding(cluster) }
+        return .registering(
+            ClusterRegistry(token: token, id: ownID(in: cluster.initialMembers), description: cluster.description))
     }
 
-    private func ownID(in cluster: InitialCluster) -> MemberID {
-        guard let own = cluster.initialMembers.first(where: { $0.name == node.name }) else {
+    private func ownID(in members: [InitialMember]) -> MemberID {
+        guard let own = members.first(where: { $0.name == node.name }) else {
             unreachable("the cluster contains this member")
         }
         return MemberID(
@@ -142,12 +147,9 @@ package struct Bootstrap {
             unixSeconds: nil)
     }
 
-    private func found(_ cluster: InitialCluster, _ node: inout NodeSettings, _ evaluation: Evaluation)
-        throws(BootstrapError) -> Phase
-    {
-        try RunningCluster(evaluation: evaluation).checkIsNew(ownID(in: cluster), at: cluster.urls(except: node.name))
-        node.clusterStart = .newCluster(cluster.initialMembers)
-        return .finished
+    private func founding(_ cluster: InitialCluster) -> Phase {
+        let members = cluster.initialMembers
+        return .founding(members, own: ownID(in: members), otherURLs: cluster.urls(except: node.name))
     }
 
     private mutating func register(_ registry: ClusterRegistry) throws(BootstrapError) -> BootstrapRequest? {
@@ -162,7 +164,7 @@ package struct Bootstrap {
                 throw BootstrapError("discovery cluster \(cluster) has no member \(GoText.quoted(node.name))")
             }
             // etcd omits the check of this phase, so a member that has lost its data can vote again.
-            phase = .founding(cluster)
+            phase = founding(cluster)
             return nil
         }
     }
