@@ -41,17 +41,20 @@ import Testing
         let value = String(repeating: "v", count: 1 << 20)
         let owner = member.lock("l", lease: 1)
         member.settle()
-        let calls = (0..<65).map { _ in
+        let calls = (0..<33).map { _ in
             defer { member.settle() }
             return member.campaign("l", lease: 2, value)
         }
         #expect(try member.lockKey(owner) == "l/1" && calls.dropLast().allSatisfy { member.result($0) == nil })
-        #expect(member.result(calls[64]) == .failure(.overloaded))
+        #expect(member.result(calls[32]) == .failure(.overloaded))
         let short = member.campaign("l", lease: 3, "v")
         member.cancel(calls[0])
         let next = member.campaign("l", lease: 4, value)
         member.settle()
         #expect(member.result(short) == nil && member.result(next) == nil)
+        var leader = LeaderKey()
+        leader.key = Bytes(repeating: 0x6b, count: 5000)
+        #expect(member.error(member.resign(leader)) == nil)
     }
 
     @Test func cancelledCallsDeleteTheirKeysWhileOtherProposalsAreRejected() throws {

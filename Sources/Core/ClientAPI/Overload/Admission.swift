@@ -235,30 +235,32 @@ struct LeaderlessRequests {
     }
 }
 
-/// Limits the memory of the calls that `Admission` does not count. They keep their requests while they wait for a
-/// quorum, or for days for a lock.
+/// Limits the memory of the calls that keep their requests while they wait for a quorum, or for days for a lock, and
+/// that `Admission` does not count. Each method has its own limit, so that none of them excludes another.
 struct UnadmittedRequests {
-    /// Total size of the large requests in bytes, above which only small ones are accepted.
-    private static let maxByteCount = 64 << 20
+    /// Total size of a method's large requests in bytes, above which only small ones are accepted.
+    private static let maxByteCount = 32 << 20
 
-    private var byteCounts: [CallID: Int] = [:]
-    private var totalByteCount = 0
+    private var requests: [CallID: (method: EtcdMethod, byteCount: Int)] = [:]
+    private var totalByteCounts: [EtcdMethod: Int] = [:]
 
-    /// Counts a request until `end`. A repeated call has no effect.
+    /// Counts a request until `end`.
     ///
     /// - Throws: `overloaded`.
     mutating func add(_ call: CallID, _ method: EtcdMethod, byteCount: Int) throws(EtcdError) {
+        guard byteCount > Admission.callByteCount else { return }
         switch method {
-        case .range, .put, .deleteRange, .txn: return
-        default: guard byteCount > Admission.callByteCount, byteCounts[call] == nil else { return }
+        case .lock, .campaign, .proclaim, .leader, .observe, .rangeStream: break
+        default: return
         }
-        guard totalByteCount < Self.maxByteCount else { throw .overloaded }
-        byteCounts[call] = byteCount
-        totalByteCount += byteCount
+        guard totalByteCounts[method, default: 0] < Self.maxByteCount else { throw .overloaded }
+        assertAlways(requests.updateValue((method, byteCount), forKey: call) == nil, "a call has one request")
+        totalByteCounts[method, default: 0] += byteCount
     }
 
     mutating func end(_ call: CallID) {
-        if totalByteCount > 0 { totalByteCount -= byteCounts.removeValue(forKey: call) ?? 0 }
+        guard !requests.isEmpty, let request = requests.removeValue(forKey: call) else { return }
+        totalByteCounts[request.method]? -= request.byteCount
     }
 }
 

@@ -377,7 +377,7 @@ package struct Proposal: Sendable {
     package var field: Field
     /// The encoded request.
     package var payload: Bytes
-    /// Whether it reverts an earlier proposal of a client that has gone. No limit on pending proposals applies, because
+    /// Whether it reverts an earlier proposal of a client that has gone. It belongs to no limited pool, because
     /// nobody would repeat it.
     package var isCleanup = false
 
