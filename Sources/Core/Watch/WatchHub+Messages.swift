@@ -19,16 +19,22 @@ extension WatchHub {
         guard let stream = streams[id] else { return nil }
         if let fragment = stream.fragments.popFirst() { return fragment }
         while true {
-            if let shortByteCount, case .events(let watcher, _) = stream.firstItem,
-                !hasShortEvents(watcher, byteCount: shortByteCount)
-            {
-                return nil
-            }
+            if let shortByteCount, !hasShortItem(stream, byteCount: shortByteCount) { return nil }
             guard let item = stream.takeFirst() else { break }
             if let message = try message(item, on: stream, maxByteCount) { return message }
         }
         stream.isAnnounced = false
         return nil
+    }
+
+    /// Returns whether the next item of a stream needs less than a number of bytes.
+    private func hasShortItem(_ stream: WatchStream, byteCount: Int) -> Bool {
+        switch stream.firstItem {
+        case .events(let watcher, _): hasShortEvents(watcher, byteCount: byteCount)
+        // Events from history need memory before they are sent, so the client must not continue with further watches.
+        case .created(let id, _): stream.watcher(id).map { $0.state == .live && $0.held.isEmpty } ?? true
+        default: true
+        }
     }
 
     /// Returns whether the next events of a watcher together are shorter than a number of bytes. Returns false if this
