@@ -30,6 +30,8 @@ package struct CanaryHunt: Sendable {
     /// read.
     private static let manyReaders =
         "clients=40,think-nanoseconds=400000000,ranges=200,puts=20,deletes=0,compares=0,compactions=0,leases=0"
+    /// Leases change their keys while some members are behind.
+    private static let slowFollowers = "leases=100,clients=20,members=5,faults.slow-disk=60,requests=4000"
     /// Logs are replicated entry by entry, by leaders that soon crash.
     private static let shortLeaderships =
         "members=5,joiners=0,message-bytes=1,inflight-messages=1,election-ticks=3,faults.crash-of-leader=40,"
@@ -79,10 +81,9 @@ package struct CanaryHunt: Sendable {
             case .progressOvertakesEvents, .eventsOvertakeProgress, .futureWatchSendsEarly: Self(.member, 10)
             case .watchersSkipInstalledChanges: Self(.cluster, 10, "\(Self.manySnapshots),watches=5")
             case .watchersRepeatInstalledChanges: Self(.cluster, 10, "\(Self.manySnapshots),watches=5")
-            case .leaseRevokeByStaleLeader: Self(.cluster, 20)
-            case .staleLeadersRevokeLeases: Self(.cluster, 20)
-            case .expiredLeaseRenewed, .leaseKeysOutdated:
-                Self(.cluster, 30, "leases=100,clients=10,sync-nanoseconds=30000000")
+            case .leaseRevokeByStaleLeader, .staleLeadersRevokeLeases: Self(.cluster, 20)
+            case .leaseKeysOutdated: Self(.cluster, 60, Self.slowFollowers)
+            case .expiredLeaseRenewed: Self(.cluster, 30, "leases=100,clients=10,sync-nanoseconds=30000000")
             case .leaseCheckpointLost: Self(.cluster, 30, "leases=60,faults.crash=60")
             case .locksShared: Self(.cluster, 10, "locks=8")
             case .permissionsOutdated, .authRevisionIgnored: Self(.cluster, 10, "user-requests=1000")
