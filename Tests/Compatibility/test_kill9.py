@@ -147,7 +147,7 @@ def rounds(moment, kills, most):
     """Kills the server at the given moment, until there are enough kills and enough evidence for this moment. Returns the number of kills."""
     began = time.time()
     # Each round with a segment cut writes up to 150 MB.
-    with Server(flags=["--quota-backend-bytes=8000000000"]) as server:
+    with Server(flags=["--quota-backend-bytes=24000000000"]) as server:
         trial, inside = Trial(server, f"{SEED}/{moment.name}"), []
         while (trial.kills < kills or len(inside) < EACH) and trial.kills < most and not trial.errors and not trial.follower.errors:
             if evidence := trial.round(moment):
@@ -172,7 +172,7 @@ kills = []
 
 
 @pytest.mark.parametrize("moment, least, most", [
-    (FileCommit(), 6, 20), (SegmentCut(), 4, 40), (Compaction(), 4, 20), (Defragmentation(), 4, 20)], ids=lambda it: getattr(it, "name", None))
+    (FileCommit(), 6, 20), (SegmentCut(), 4, 120), (Compaction(), 4, 20), (Defragmentation(), 4, 20)], ids=lambda it: getattr(it, "name", None))
 def test_kills_during(moment, least, most):
     kills.append(rounds(moment, least, most))
 
