@@ -183,3 +183,11 @@ def test_discovery_with_tls():
         careless = member("m3", "--discovery-cacert", other.certificate, "--discovery-insecure-skip-tls-verify").start()
         check("--discovery-insecure-skip-tls-verify accepts any server", names(careless) == ["m3"], names(careless))
         careless.stop()
+
+        public = stack.enter_context(Server(ETCD, ["--cert-file", certificate, "--key-file", key], credentials=credentials(authority.certificate)))
+        with public.client() as client:
+            client.call("KV/Put", key=b"/_etcd/registry/tok/_config/size", value=b"1")
+        bare = stack.enter_context(contextlib.closing(DiscoveredMember(
+            "m4", f"http://127.0.0.1:{free_port()}",
+            ["--discovery-endpoints", public.endpoint, "--discovery-token", "tok", "--discovery-insecure-skip-tls-verify"]))).start()
+        check("this flag alone selects TLS for an endpoint without a scheme", names(bare) == ["m4"], names(bare))

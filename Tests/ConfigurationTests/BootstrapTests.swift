@@ -281,6 +281,13 @@ import Testing
         #expect(named.clusterStart == .newCluster([InitialMember(name: "a", peerURLs: ["http://a.test:2380"])]))
     }
 
+    @Test func aPortWithLeadingZerosMatchesItsDNSRecord() throws {
+        let node = try prepared(
+            member(domain: "x.test", urls: "http://a.test:02380"),
+            services: ["_etcd-server._tcp.x.test": records(["a.test"])], addresses: Self.addresses)
+        #expect(node.clusterStart == .newCluster([InitialMember(name: "a", peerURLs: ["http://a.test:2380"])]))
+    }
+
     @Test func eachRequestIsSentAndEachLineIsLoggedOnce() throws {
         var node = NodeSettings(dataDirectory: "/data")
         node.name = "a"

@@ -53,7 +53,7 @@ package struct HTTPRequest: Hashable, Sendable {
     private static var slash: UInt8 { UInt8(ascii: "/") }
 
     /// Returns a path without empty, `.` and `..` segments; nil if it has none. A final slash is kept.
-    private static func cleaned(_ path: ArraySlice<UInt8>) -> Bytes? {
+    package static func cleaned(_ path: ArraySlice<UInt8>) -> Bytes? {
         var result: Bytes = []
         var start = path.startIndex
         while start < path.endIndex {

@@ -1,4 +1,5 @@
 internal import EtcdMessages
+internal import HTTPMessages
 internal import Primitives
 
 /// Discovery of the members of a new cluster by keys in another etcd (etcd v3.6
@@ -126,11 +127,8 @@ struct ClusterRegistry {
 
     /// Joins the parts of a key like Go's `path.Join`.
     private func key(_ rest: String) -> Bytes {
-        var parts: [Substring] = []
-        for part in "_etcd/registry/\(token)/\(rest)".split(separator: "/") where part != "." {
-            if part == ".." { _ = parts.popLast() } else { parts.append(part) }
-        }
-        return Bytes(text: "/" + parts.joined(separator: "/"))
+        let path = Bytes(text: "/_etcd/registry/\(token)/\(rest)")
+        return HTTPRequest.cleaned(path[...]) ?? path
     }
 
     private func failure(_ reason: String) -> BootstrapError {
