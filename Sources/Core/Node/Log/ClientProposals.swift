@@ -45,7 +45,7 @@ package final class ClientProposals {
         else { return proposals.propose(proposal, from: sender, token) }
         guard waitingByteCount < Self.maxWaitingByteCount else { return state.reject(token, .tooManyRequests) }
         // This member may be behind: another one may have disarmed the alarm or granted the permission.
-        let byteCount = proposal.payload.count + 256
+        let byteCount = proposal.payload.count + PendingProposals.overheadByteCount
         waitingByteCount += byteCount
         reads.afterCommittedEntries(deadline: state.requestDeadline) { [unowned self] result in
             waitingByteCount -= byteCount

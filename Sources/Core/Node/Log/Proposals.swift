@@ -291,7 +291,7 @@ struct PendingProposals {
     }
 
     /// Approximate memory of a proposal in bytes, in addition to its data.
-    private static let overheadByteCount = 256
+    static let overheadByteCount = 256
 
     private var entries: [UInt64: Entry] = [:]
     /// Approximate memory of the proposals in bytes, by the raw value of their `Pool`.
