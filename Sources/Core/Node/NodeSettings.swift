@@ -56,7 +56,7 @@ package struct NodeSettings: Sendable {
     package var commitByteCount = 64 << 20
     /// Number of full frozen tables that may wait for the backend commit before proposals are rejected.
     package var maxFrozenTableCount = 8
-    /// Total size in bytes of the pending puts, deletions and transactions, above which large ones are rejected.
+    /// Total size in bytes of the pending puts, deletions and transactions, above which large writes are rejected.
     package var maxPendingWriteByteCount = 128 << 20
     /// Maximum size in bytes of a lease's keys that a follower requests from the leader.
     package var maxForwardedKeyByteCount = 64 << 10

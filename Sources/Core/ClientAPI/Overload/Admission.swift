@@ -235,10 +235,10 @@ struct LeaderlessRequests {
     }
 }
 
-/// Limits the memory of the calls that keep their requests while they wait for a quorum, or for days for a lock, and
-/// that `Admission` does not count. Each method has its own limit, so that none of them excludes another.
+/// Limits the memory of waiting calls that `Admission` does not count. Such a call keeps its request until a quorum
+/// responds or a lock is free. Each method has a separate limit, so that a flood affects only its own method.
 struct UnadmittedRequests {
-    /// Total size of a method's large requests in bytes, above which only small ones are accepted.
+    /// Total size of a method's large requests in bytes, above which further large requests are rejected.
     private static let maxByteCount = 32 << 20
 
     private var requests: [CallID: (method: EtcdMethod, byteCount: Int)] = [:]

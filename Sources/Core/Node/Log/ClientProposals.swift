@@ -11,10 +11,10 @@ internal import Store
 /// make the members of a mixed cluster diverge, so this member rejects the request without proposing it.
 package final class ClientProposals {
     /// Size of a request in bytes, and number of pending proposals, above which permissions are checked before the
-    /// proposal, too. A flood of denied requests would otherwise fill the disk, and exclude the permitted ones.
+    /// proposal, too. A flood of denied requests would otherwise fill the disk, and exclude permitted requests.
     private static let maxUncheckedByteCount = 1 << 10
     private static let maxUncheckedCount = 1024
-    /// Approximate memory in bytes of the requests that wait for a second check, above which further ones are rejected.
+    /// Maximum memory in bytes of the requests that wait for a second check.
     private static let maxWaitingByteCount = 32 << 20
 
     private let state: NodeState

@@ -150,7 +150,7 @@ package final class Proposals: Component {
     }
 
     /// Limits the memory of clients' proposals while the disk is slower than the clients. Small proposals have twice
-    /// the room, so that large ones cannot exclude leases and locks.
+    /// the room, so that large proposals cannot exclude leases and locks.
     private func checkRoom(in pool: PendingProposals.Pool, forByteCount byteCount: Int) throws(EtcdError) {
         let limit =
             switch pool {
@@ -183,7 +183,7 @@ package final class Proposals: Component {
 
     /// Proposes the held proposals in their original order, except those that have timed out.
     func leaderChanged() {
-        // Proposals that were lost with the previous leader must not delay new ones until their timeout.
+        // Proposals that were lost with the previous leader must not delay new writes until they time out.
         pending.forgetSizes()
         guard !held.isEmpty else { return }
         let proposals = held
@@ -377,8 +377,8 @@ package struct Proposal: Sendable {
     package var field: Field
     /// The encoded request.
     package var payload: Bytes
-    /// Whether it reverts an earlier proposal of a client that has gone. It belongs to no limited pool, because
-    /// nobody would repeat it.
+    /// Whether the proposal reverts a change of a cancelled call. Its pool has no limit, because a rejected cleanup is
+    /// not retried.
     package var isCleanup = false
 
     package init(_ field: Field, payload: Bytes) {

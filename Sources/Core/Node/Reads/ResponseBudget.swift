@@ -142,6 +142,7 @@ package final class ResponseBudget: Component {
         byteCount >= minLargeByteCount(on: token) && token.requester == .call
     }
 
+    /// Returns the length in bytes from which on a message is charged.
     func minLargeByteCount(on token: RequestToken) -> Int {
         settings.minByteCount / (token.isGateway ? Self.gatewayFactor : 1)
     }
