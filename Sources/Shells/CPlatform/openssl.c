@@ -5,6 +5,7 @@
 #include <openssl/crypto.h>
 #include <openssl/provider.h>
 #include <stdlib.h>
+#include <string.h>
 
 static _Thread_local long balance;
 static bool has_balance;
@@ -43,9 +44,28 @@ __attribute__((constructor)) static void configure_openssl(void) {
 // The default provider, in a context of its own.
 static OSSL_PROVIDER *complete;
 
+// OpenSSL 3.0 copies the list of all algorithms for each certificate that it parses, and most of them are ciphers.
+static const char *const cipher_names[] = {
+    "AES-128-GCM", "AES-256-GCM", "ChaCha20-Poly1305", "AES-128-CBC", "AES-256-CBC"};
+enum { cipher_count = sizeof(cipher_names) / sizeof(*cipher_names) };
+static OSSL_ALGORITHM ciphers[cipher_count + 1];
+
+static void select_ciphers(void) {
+    int is_uncacheable, count = 0;
+    const OSSL_ALGORITHM *cipher = OSSL_PROVIDER_query_operation(complete, OSSL_OP_CIPHER, &is_uncacheable);
+    for (; cipher && cipher->algorithm_names; cipher++) {
+        size_t length = strcspn(cipher->algorithm_names, ":");
+        for (int index = 0; index < cipher_count && count < cipher_count; index++) {
+            const char *name = cipher_names[index];
+            if (strlen(name) == length && memcmp(name, cipher->algorithm_names, length) == 0) ciphers[count++] = *cipher;
+        }
+    }
+}
+
 static const OSSL_ALGORITHM *query_operation(void *context, int operation, int *is_uncacheable) {
     *is_uncacheable = 0;
-    return operation == OSSL_OP_DECODER ? NULL : OSSL_PROVIDER_query_operation(complete, operation, is_uncacheable);
+    if (operation == OSSL_OP_DECODER) return NULL;
+    return operation == OSSL_OP_CIPHER ? ciphers : OSSL_PROVIDER_query_operation(complete, operation, is_uncacheable);
 }
 
 static int get_capabilities(void *context, const char *name, OSSL_CALLBACK *callback, void *argument) {
@@ -59,6 +79,7 @@ static int start_provider(
         {OSSL_FUNC_PROVIDER_GET_CAPABILITIES, (void (*)(void))get_capabilities},
         {0, NULL},
     };
+    select_ciphers();
     *functions = own;
     *context = OSSL_PROVIDER_get0_provider_ctx(complete);
     return 1;

@@ -182,17 +182,22 @@ package struct RoundRobinQueue<Element> {
     }
 }
 
-/// The results of a policy for the certificates that it has accepted in the current second.
+/// The identities and keys of the certificates that a policy has accepted in the current second.
 ///
 /// The policy is pure, so equal arguments have equal results. Clients often open many connections at once with one
-/// certificate, and its signature costs 7 % of a connection.
-final class RecentIdentities: Sendable {
-    private struct State {
-        var unixSeconds: Int64 = 0
-        var identities: [Credentials: CertificateIdentity] = [:]
+/// certificate. Its signature costs 7 % of a connection, and the preparation of its key 5 %.
+final class RecentIdentities<Key: Sendable>: Sendable {
+    struct Accepted {
+        let identity: CertificateIdentity
+        let key: Key
     }
 
-    private static let maxCount = 32
+    private struct State {
+        var unixSeconds: Int64 = 0
+        var accepted: [Credentials: Accepted] = [:]
+    }
+
+    private static var maxCount: Int { 32 }
 
     private let policy: CertificatePolicy
     private let state = Mutex(State())
@@ -201,14 +206,21 @@ final class RecentIdentities: Sendable {
         self.policy = policy
     }
 
-    /// Returns the result of `CertificatePolicy.verify`.
-    func verify(_ credentials: Credentials, unixSeconds: Int64) -> Result<CertificateIdentity, CertificateRejection> {
-        let known = state.withLock { $0.unixSeconds == unixSeconds ? $0.identities[credentials] : nil }
+    /// Returns the result of `CertificatePolicy.verify`, with the key of the leaf.
+    ///
+    /// - Parameter decodeKey: Called only for an accepted chain. Returns nil if the key is not supported.
+    func verify(_ credentials: Credentials, unixSeconds: Int64, decodeKey: () -> Key?)
+        -> Result<Accepted, CertificateRejection>
+    {
+        let known = state.withLock { $0.unixSeconds == unixSeconds ? $0.accepted[credentials] : nil }
         if let known { return .success(known) }
         let result = policy.verify(credentials.chain, of: credentials.party, unixSeconds: unixSeconds)
+            .flatMap { identity in
+                decodeKey().map { .success(Accepted(identity: identity, key: $0)) } ?? .failure(.unsupportedKey)
+            }
         state.withLock { state in
             if state.unixSeconds != unixSeconds { state = State(unixSeconds: unixSeconds) }
-            if state.identities.count < Self.maxCount { state.identities[credentials] = try? result.get() }
+            if state.accepted.count < Self.maxCount { state.accepted[credentials] = try? result.get() }
         }
         return result
     }

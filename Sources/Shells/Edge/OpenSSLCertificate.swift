@@ -11,36 +11,6 @@ enum OpenSSLCertificate {
     /// the time of a connection.
     nonisolated(unsafe) static let library = unsafe martlet_openssl_new_context_without_decoders()
 
-    /// Decodes the key of a certificate that the policy has accepted. Returns false if the key is not supported.
-    static func decodeKey(of certificate: OpaquePointer?) -> Bool {
-        var (type, algorithm): (OpaquePointer?, UnsafeMutablePointer<X509_ALGOR>?)
-        var (start, count): (UnsafePointer<UInt8>?, Int32) = (nil, 0)
-        unsafe X509_PUBKEY_get0_param(&type, &start, &count, &algorithm, X509_get_X509_PUBKEY(certificate))
-        // `X509_set_pubkey` encodes the key again, which is fast only for the results of `d2i_PublicKey`.
-        var key: OpaquePointer?
-        defer { unsafe EVP_PKEY_free(key) }
-        switch unsafe OBJ_obj2nid(type) {
-        case NID_rsaEncryption: unsafe key = d2i_PublicKey(NID_rsaEncryption, nil, &start, Int(count))
-        case NID_ED25519: unsafe key = EVP_PKEY_new_raw_public_key(NID_ED25519, nil, start, Int(count))
-        case NID_X9_62_id_ecPublicKey:
-            unsafe key = namedCurve(algorithm?.pointee.parameter)
-            guard unsafe key != nil, unsafe d2i_PublicKey(NID_X9_62_id_ecPublicKey, &key, &start, Int(count)) != nil
-            else { return false }
-        default: return false
-        }
-        return unsafe key != nil && X509_set_pubkey(certificate, key) == 1
-    }
-
-    /// Returns a key that consists only of its curve; nil unless the parameter names a curve.
-    private static func namedCurve(_ parameter: UnsafePointer<ASN1_TYPE>?) -> OpaquePointer? {
-        guard unsafe parameter?.pointee.type == V_ASN1_OBJECT else { return nil }
-        var encoding: UnsafeMutablePointer<UInt8>?
-        let count = unsafe i2d_ASN1_TYPE(parameter, &encoding)
-        defer { unsafe CRYPTO_free(encoding, nil, 0) }
-        var start = unsafe UnsafePointer(encoding)
-        return count > 0 ? unsafe d2i_KeyParams(NID_X9_62_id_ecPublicKey, nil, &start, Int(count)) : nil
-    }
-
     /// Makes a certificate usable in every handshake. Its encoding stays the same. Must precede any other use of the
     /// certificate.
     ///
@@ -86,5 +56,52 @@ enum OpenSSLCertificate {
         return key == NID_ED25519
             || [NID_rsaEncryption, NID_rsassaPss, NID_X9_62_id_ecPublicKey].contains(key)
                 && [NID_sha256, NID_sha384, NID_sha512].contains(digest)
+    }
+}
+
+/// The public key of a certificate. OpenSSL prepares a key at its first use, so further handshakes with it cost less.
+///
+/// `@unchecked Sendable`: OpenSSL synchronizes the use of a key that is not changed.
+@safe
+final class OpenSSLKey: @unchecked Sendable {
+    private let pointer: OpaquePointer
+
+    /// Decodes the key of a certificate that the policy has accepted. Returns nil if the key is not supported.
+    init?(of certificate: OpaquePointer?) {
+        var (type, algorithm): (OpaquePointer?, UnsafeMutablePointer<X509_ALGOR>?)
+        var (start, count): (UnsafePointer<UInt8>?, Int32) = (nil, 0)
+        unsafe X509_PUBKEY_get0_param(&type, &start, &count, &algorithm, X509_get_X509_PUBKEY(certificate))
+        // `X509_set_pubkey` encodes the key again, which is fast only for the results of `d2i_PublicKey`.
+        var key: OpaquePointer?
+        switch unsafe OBJ_obj2nid(type) {
+        case NID_rsaEncryption: unsafe key = d2i_PublicKey(NID_rsaEncryption, nil, &start, Int(count))
+        case NID_ED25519: unsafe key = EVP_PKEY_new_raw_public_key(NID_ED25519, nil, start, Int(count))
+        case NID_X9_62_id_ecPublicKey:
+            unsafe key = Self.namedCurve(algorithm?.pointee.parameter)
+            if unsafe key != nil, unsafe d2i_PublicKey(NID_X9_62_id_ecPublicKey, &key, &start, Int(count)) == nil {
+                unsafe EVP_PKEY_free(key)
+                return nil
+            }
+        default: return nil
+        }
+        guard let key = unsafe key else { return nil }
+        unsafe pointer = key
+    }
+
+    deinit {
+        unsafe EVP_PKEY_free(pointer)
+    }
+
+    /// Gives the key to a certificate with the same encoded key. Returns false without memory.
+    func assign(to certificate: OpaquePointer?) -> Bool { unsafe X509_set_pubkey(certificate, pointer) == 1 }
+
+    /// Returns a key that consists only of its curve; nil unless the parameter names a curve.
+    private static func namedCurve(_ parameter: UnsafePointer<ASN1_TYPE>?) -> OpaquePointer? {
+        guard unsafe parameter?.pointee.type == V_ASN1_OBJECT else { return nil }
+        var encoding: UnsafeMutablePointer<UInt8>?
+        let count = unsafe i2d_ASN1_TYPE(parameter, &encoding)
+        defer { unsafe CRYPTO_free(encoding, nil, 0) }
+        var start = unsafe UnsafePointer(encoding)
+        return count > 0 ? unsafe d2i_KeyParams(NID_X9_62_id_ecPublicKey, nil, &start, Int(count)) : nil
     }
 }

@@ -137,9 +137,10 @@ final class TLSSession {
         let ssl = unsafe OpaquePointer(X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx()))
         let session = unsafe owner(of: SSL_get_rbio(ssl))
         let credentials = Credentials(chain: session.chain, party: session.party)
-        var result = session.configuration.identities.verify(credentials, unixSeconds: TLSContext.unixSeconds())
         let leaf = unsafe X509_STORE_CTX_get0_cert(store)
-        if case .success = result, unsafe !OpenSSLCertificate.decodeKey(of: leaf) { result = .failure(.unsupportedKey) }
+        let result = session.configuration.identities
+            .verify(credentials, unixSeconds: TLSContext.unixSeconds()) { unsafe OpenSSLKey(of: leaf) }
+            .flatMap { unsafe $0.key.assign(to: leaf) ? .success($0.identity) : .failure(.unsupportedKey) }
         session.verdict = result
         guard case .success = result else {
             // This error selects the alert `bad certificate`.
