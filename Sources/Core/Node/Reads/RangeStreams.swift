@@ -16,8 +16,6 @@ package final class RangeStreams: Component {
         private var sentRecordCount: Int64 = 0
         /// Whether the next chunk is complete and can be sent.
         var isChunkReady = false
-        /// The charge of a large chunk that is ready. It becomes overdue if the client does not read.
-        var charge: ResponseBudget.ChargeID?
         /// The request with its sort target, if it has one other than the key. Used only if the first chunk holds all
         /// records: etcd 3.7.1 sorts every chunk on its own, and loses keys if there are several.
         private var sortedRequest: RangeRequest?
@@ -97,7 +95,7 @@ package final class RangeStreams: Component {
     package func close(_ token: RequestToken) {
         waiting.remove(token)
         state.responses.free(token)
-        if let charge = streams.removeValue(forKey: token)?.charge { state.responses.release(charge) }
+        if streams.removeValue(forKey: token) != nil { state.responses.hold(byteCount: 0, on: token) }
     }
 
     /// Returns the next chunk of a stream: encoded fields of a `RangeResponse`. Returns nil if no chunk is complete.
@@ -106,7 +104,7 @@ package final class RangeStreams: Component {
         guard let stream = streams[token], stream.isChunkReady else { return nil }
         let isLast = stream.cursor.isDone
         // The caller charges the chunk again when it sends it.
-        if let charge = stream.charge.take() { state.responses.release(charge) }
+        state.responses.hold(byteCount: 0, on: token)
         let body = stream.takeChunk(maxRequestByteCount: state.settings.maxRequestByteCount)
         if isLast { close(token) } else { active.append(token) }
         var chunk = EncodedResponse(revision: stream.cursor.headerRevision, body: body)
@@ -176,9 +174,7 @@ package final class RangeStreams: Component {
 
     private func announceChunk(_ stream: Stream, _ token: RequestToken) {
         state.responses.free(token)
-        if case let byteCount = stream.cursor.memoryByteCount, state.responses.isLarge(byteCount: byteCount, token) {
-            stream.charge = state.responses.chargeMessage(byteCount: byteCount, on: token)
-        }
+        state.responses.hold(byteCount: stream.cursor.memoryByteCount, on: token)
         state.emit(.streamReady(token))
     }
 

@@ -276,7 +276,7 @@ package final class ResponseBudget: Component {
     }
 
     /// Charges memory of a stream that was admitted or had a reservation.
-    func chargeMessage(byteCount: Int, on stream: RequestToken) -> ChargeID {
+    private func chargeMessage(byteCount: Int, on stream: RequestToken) -> ChargeID {
         let memory = memory(of: Size(byteCount: byteCount, memoryByteCount: byteCount), stream)
         return charge(memory, length: byteCount, stream, pace: nil, view: nil)
     }
