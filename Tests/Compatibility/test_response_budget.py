@@ -205,6 +205,23 @@ def test_fragments_are_charged():
         assert growth() < 240
 
 
+def test_large_revisions_from_history_wait_in_the_database():
+    """Each watch starts at another value, and the values together need 400 MB."""
+    with filled(MB, WITH_LITTLE_MEMORY) as (server, client, _), contextlib.ExitStack() as stack:
+        revisions = [client.call("KV/Put", key=b"k", value=bytes(MB))["header"]["revision"] for _ in range(400)]
+        before = server.memory("RssAnon")
+        for revision in revisions:
+            stack.enter_context(unread_watch(server, start_revision=revision))
+        assert wait_until(lambda: server.metric("etcd_debugging_mvcc_watcher_total") == 400 and server.metric(USED) > 100 * MB)
+        time.sleep(1)
+        assert server.memory("RssAnon") - before < 240 * MB
+        stream = client.channel.stream_stream("/etcdserverpb.Watch/Watch")(
+            iter([encode("etcdserverpb.WatchRequest", {"create_request": {**ALL_KEYS, "start_revision": revisions[-3]}})]), timeout=60)
+        stack.callback(stream.cancel)
+        events = (event for response in stream for event in decode("etcdserverpb.WatchResponse", response).get("events", []))
+        assert [next(events)["kv"]["mod_revision"] for _ in range(3)] == revisions[-3:]
+
+
 def test_a_revision_that_exceeds_the_budget_ends_only_the_watches_that_need_its_records():
     with filled(MB, WITH_LITTLE_MEMORY) as (_, client, _), contextlib.ExitStack() as stack:
         for number in range(8, 200):

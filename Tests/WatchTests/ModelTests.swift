@@ -74,6 +74,7 @@ private final class WatchModel {
         settings.heldByteCount = 100 + entropy.below(1000)
         settings.heldEventCount = 1 + entropy.below(8)
         settings.fragmentByteCount = 300
+        if seed % 2 == 0 { (settings.heldByteCount, settings.sharedHeldByteCount) = (settings.heldByteCount / 4, 400) }
         bench = try WatchBench(settings: settings)
     }
 
@@ -92,6 +93,7 @@ private final class WatchModel {
             bench.hub.tick(now: bench.now)
         default: if bench.hub.hasWork { try bench.hub.step() }
         }
+        #expect(bench.hub.isWithinLimits)
         hearAnnounced()
         for client in clients where entropy.below(100) < client.readPercent { try read(client) }
     }

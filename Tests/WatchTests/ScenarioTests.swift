@@ -112,6 +112,8 @@ private final class ScenarioPlayer {
         case "notedEventCount": settings.notedEventCount = number
         case "messageRevisionCount": settings.messageRevisionCount = number
         case "heldEventCount": settings.heldEventCount = number
+        case "heldByteCount": settings.heldByteCount = number
+        case "sharedHeldByteCount": settings.sharedHeldByteCount = number
         case "fragmentByteCount": settings.fragmentByteCount = number
         case "sliceRecordCount": settings.sliceRecordCount = number
         case "progressMilliseconds": settings.progressIntervalNanoseconds = UInt64(number) * 1_000_000

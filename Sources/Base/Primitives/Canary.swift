@@ -90,6 +90,10 @@
     case watcherSkippedAtCompaction
     /// A slow watcher continues after the compacted revision instead of being canceled (etcd 17529).
     case watcherOutlivesCompaction
+    /// Streams hold revisions of any size from history.
+    case heldEventsExceedLimit
+    /// A watcher continues after a revision that was too large to be held.
+    case deferredRevisionSkipped
     /// Watchers receive progress notifications while they still read history (rule 9; etcd 15220).
     case progressOvertakesEvents
     /// A slow watcher sends events that are newer than a progress notification behind them (rule 9).

@@ -121,6 +121,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case watchRevisionExceededLog
     /// A stream was full during a history scan.
     case watchBlockedInScan
+    /// A revision from history was too large to be held.
+    case watchRevisionDeferred
     /// A queued progress notification was dropped, because a watcher fell behind.
     case watchProgressDropped
     /// Events of a watcher waited, because a progress notification with an earlier revision was queued.

@@ -9,7 +9,8 @@ internal import Primitives
 ///
 /// Events found in history are held for the watcher until its stream sends them. A stream holds a limited amount. A
 /// watcher that finds more pauses at that revision, and continues once its stream has sent some events. Clients that do
-/// not read their messages therefore cause no scans.
+/// not read their messages therefore cause no scans. A revision is never split. If it does not fit into the memory that
+/// all streams share, it is deferred: the watcher reads it once its stream can send it.
 ///
 /// If a slice finds few events, a job continues the search on another thread. Otherwise most of the work is the
 /// delivery of the events.
@@ -87,10 +88,43 @@ extension WatchHub {
         beginCatchUp(watcher)
     }
 
-    private func becomeLive(_ watcher: Watcher) {
+    /// Drops the held events of a revision, and lets the watcher read them when its stream can send them.
+    private func deferRevision(_ revision: Int64, of watcher: Watcher) {
+        reached(.watchRevisionDeferred)
+        let keptCount = watcher.held.lastIndex { $0.revision < revision }.map { $0 + 1 } ?? 0
+        release(watcher.held[keptCount...], of: watcher)
+        // A copy does not keep the capacity for the dropped events.
+        watcher.held = watcher.held[..<keptCount].map(\.self)
         leave(watcher)
-        watcher.state = .live
-        live.insert(watcher)
+        watcher.state = .deferred
+        watcher.nextRevision = Canary.deferredRevisionSkipped.isChosen ? revision + 1 : revision
+        watcher.stream.lateCount += 1
+        deferredCount += 1
+        enqueueEvents(of: watcher)
+    }
+
+    /// Holds the events of a deferred revision, which the caller must take at once. Cancels the watcher if the revision
+    /// is compacted.
+    ///
+    /// - Throws: `.store` if a record cannot be read. `responseTooLarge` if the records exceed `maxByteCount`.
+    func readDeferredRevision(of watcher: Watcher, maxByteCount: Int) throws(MVCCError) {
+        assertAlways(watcher.state == .deferred && watcher.held.isEmpty, "earlier revisions are sent first")
+        let revision = watcher.nextRevision
+        if revision >= mvcc.compactedRevision {
+            var byteCount = 0
+            try mvcc.scanHistory(from: revision) { head, record in
+                guard head.revision.main == revision else { return false }
+                if watcher.covers(head.key), watcher.wants(isDeletion: head.isDeletion, revision: revision) {
+                    hold(WatchEvent(event: KeyEvent(head, record: Bytes(copying: record))), for: watcher)
+                    byteCount += record.byteCount
+                }
+                return byteCount <= maxByteCount
+            }
+            guard byteCount <= maxByteCount else { throw .etcd(.responseTooLarge) }
+            watcher.nextRevision += 1
+        }
+        leave(watcher)
+        enter(watcher)
     }
 
     private func markCompacted(_ watcher: Watcher) {
@@ -184,12 +218,26 @@ extension WatchHub {
             }
             let shared = event ?? WatchEvent(event: KeyEvent(head, record: Bytes(copying: record)))
             event = shared
-            watcher.held.append(shared)
-            watcher.stream.heldByteCount += shared.heldByteCount
-            watcher.stream.heldEventCount += 1
-            heldByteCount += shared.heldByteCount
-            heldEventCount += 1
+            if hasRoom(for: shared, on: watcher.stream) {
+                hold(shared, for: watcher)
+            } else {
+                deferRevision(revision, of: watcher)
+            }
         }
+    }
+
+    private func hasRoom(for event: WatchEvent, on stream: WatchStream) -> Bool {
+        heldByteCount + event.heldByteCount <= settings.sharedHeldByteCount
+            || stream.heldByteCount + event.heldByteCount <= settings.reservedHeldByteCount
+            || Canary.heldEventsExceedLimit.isChosen
+    }
+
+    private func hold(_ event: WatchEvent, for watcher: Watcher) {
+        watcher.held.append(event)
+        watcher.stream.heldByteCount += event.heldByteCount
+        watcher.stream.heldEventCount += 1
+        heldByteCount += event.heldByteCount
+        heldEventCount += 1
     }
 
     /// Advances the watchers that took part in the scan, and queues those with events to send.
@@ -200,7 +248,10 @@ extension WatchHub {
             let isBlocked = watcher.blockedScan == scanCount
             if !isBlocked, start...end ~= watcher.nextRevision {
                 watcher.nextRevision = end + 1
-                if end == mvcc.currentRevision { becomeLive(watcher) }
+                if end == mvcc.currentRevision {
+                    leave(watcher)
+                    enter(watcher)
+                }
             }
             guard !watcher.held.isEmpty else { continue }
             // Watches that allow fragments receive large batches, as in etcd: up to 1000 revisions in one message.

@@ -19,22 +19,16 @@ extension WatchHub {
         guard let stream = streams[id] else { return nil }
         if let fragment = stream.fragments.popFirst() { return fragment }
         while true {
-            if let shortByteCount, !hasShortItem(stream, byteCount: shortByteCount) { return nil }
+            if let shortByteCount, case .events(let watcher, _) = stream.firstItem,
+                !hasShortEvents(watcher, byteCount: shortByteCount)
+            {
+                return nil
+            }
             guard let item = stream.takeFirst() else { break }
             if let message = try message(item, on: stream, maxByteCount) { return message }
         }
         stream.isAnnounced = false
         return nil
-    }
-
-    /// Returns whether the next item of a stream needs less than a number of bytes.
-    private func hasShortItem(_ stream: WatchStream, byteCount: Int) -> Bool {
-        switch stream.firstItem {
-        case .events(let watcher, _): hasShortEvents(watcher, byteCount: byteCount)
-        // Events from history need memory before they are sent, so the client must not continue with further watches.
-        case .created(let id, _): stream.watcher(id).map { $0.state == .live && $0.held.isEmpty } ?? true
-        default: true
-        }
     }
 
     /// Returns whether the next events of a watcher together are shorter than a number of bytes. Returns false if this
@@ -45,7 +39,7 @@ extension WatchHub {
             return !watcher.wantsPrevious && watcher.held.count <= settings.notedEventCount
                 && watcher.held.reduce(0) { $0 + $1.byteCount(withPrevious: false) } < budget
         }
-        guard watcher.unlistedSequences == nil else { return false }
+        guard watcher.unlistedSequences == nil, watcher.state != .deferred else { return false }
         let events = watcher.logSequences.lazy.filter { $0 >= self.log.firstSequence }.map { self.log[$0] }
         return events.reduce(Self.headerByteCount) { $0 + $1.byteCount(withPrevious: watcher.wantsPrevious) }
             < byteCount
@@ -110,6 +104,9 @@ extension WatchHub {
         guard watcher.state != .closed else { return nil }
         watcher.isQueued = false
         let limit = Canary.eventsOvertakeProgress.isChosen ? .max : watcher.stream.progressRevision ?? .max
+        if watcher.state == .deferred, watcher.held.isEmpty, watcher.nextRevision <= limit {
+            try readDeferredRevision(of: watcher, maxByteCount: maxByteCount)
+        }
         if watcher.lastEventRevision <= limit, let message = onlyEventMessage(of: watcher) { return message }
         let lastRevision = lastRevision ?? watcher.lastEventRevision
         let isHistory = !watcher.held.isEmpty

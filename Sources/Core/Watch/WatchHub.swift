@@ -50,6 +50,7 @@ package final class WatchHub {
     var jobWatchers: [Watcher] = []
     /// The compacted revision for which late watchers were last checked.
     var checkedCompaction: Int64 = -1
+    var deferredCount = 0
     var heldByteCount = 0
     var heldEventCount = 0
 
@@ -68,8 +69,13 @@ package final class WatchHub {
     /// Current metrics.
     package var counters: WatchCounters {
         WatchCounters(
-            streamCount: streamList.count, watcherCount: watcherCount, slowWatcherCount: lateList.count,
+            streamCount: streamList.count, watcherCount: watcherCount, slowWatcherCount: lateList.count + deferredCount,
             pendingEventCount: log.count + heldEventCount, sentEventCount: sentEventCount)
+    }
+
+    /// Whether the unsent events from history respect `WatchSettings.sharedHeldByteCount`.
+    package var isWithinLimits: Bool {
+        heldByteCount <= settings.sharedHeldByteCount + streamList.count * settings.reservedHeldByteCount
     }
 
     // MARK: Streams
@@ -147,7 +153,7 @@ package final class WatchHub {
         stream.insert(watcher)
         watcherCount += 1
         enqueue(.created(id: watcher.id, revision: current), on: stream)
-        if watcher.nextRevision > current { live.insert(watcher) } else { beginCatchUp(watcher) }
+        enter(watcher)
     }
 
     /// Returns the reason to reject a request; nil if it is valid. The order of the checks is that of etcd.
@@ -182,7 +188,14 @@ package final class WatchHub {
         watcher.state = .closed
     }
 
-    /// Removes a watcher from the live or late watchers.
+    /// Adds a watcher to the live or late watchers, depending on its next revision.
+    func enter(_ watcher: Watcher) {
+        guard watcher.nextRevision > mvcc.currentRevision else { return beginCatchUp(watcher) }
+        watcher.state = .live
+        live.insert(watcher)
+    }
+
+    /// Removes a watcher from the live, late or deferred watchers.
     func leave(_ watcher: Watcher) {
         switch watcher.state {
         case .live:
@@ -193,6 +206,9 @@ package final class WatchHub {
             lateList.remove(watcher)
             watcher.stream.lateCount -= 1
             canScan = true
+        case .deferred:
+            deferredCount -= 1
+            watcher.stream.lateCount -= 1
         case .compacted, .closed: break
         }
     }

@@ -36,9 +36,12 @@ package struct WatchSettings: Equatable, Sendable {
     package var heldByteCount = 64 << 10
     /// Maximum number of unsent history events of a stream.
     package var heldEventCount = 512
-    /// Maximum total size in bytes of the unsent history events of all streams up to which watches that allow fragments
-    /// may hold more than `heldByteCount`, namely a full fragment. Above it, all watches have the same limits.
+    /// Maximum total size in bytes of the unsent history events that exceed the limits of their streams: the rest of a
+    /// large revision, or a full fragment for watches that allow fragments.
     package var sharedHeldByteCount = 32 << 20
+    /// Size in bytes of the history events that each stream may hold without the shared memory. A stream that is almost
+    /// full can still add a small revision.
+    var reservedHeldByteCount: Int { 2 * heldByteCount }
 
     /// Maximum number of queued responses to requests of a stream. The stream's next request is read only when there
     /// are fewer (etcd v3.6 `server/etcdserver/api/v3rpc/watch.go`, `ctrlStreamBufLen`).

@@ -7,11 +7,12 @@ internal import Primitives
 /// It has one of these states:
 /// - **live** (etcd: synced): its unsent events are all in the log.
 /// - **catchingUp** (etcd: unsynced): it reads events from history.
+/// - **deferred**: its next revision was too large to be held. It reads this revision when its stream can send it.
 /// - **compacted**: a compaction removed revisions that it needs. Only its ID remains until the client cancels it.
 /// - **closed**: it was canceled, or its stream was closed.
 final class Watcher {
     enum State {
-        case live, catchingUp, compacted, closed
+        case live, catchingUp, deferred, compacted, closed
     }
 
     let stream: WatchStream
@@ -83,8 +84,8 @@ final class Watcher {
         self.nextRevision = nextRevision
     }
 
-    /// True if there are unsent events in memory.
-    var hasEvents: Bool { !held.isEmpty || hasLogEvents }
+    /// True if there are unsent events that need no search.
+    var hasEvents: Bool { !held.isEmpty || hasLogEvents || state == .deferred }
     var hasLogEvents: Bool { !logSequences.isEmpty || unlistedSequences != nil }
 
     /// The newest revision among the unsent events in memory.

@@ -18,6 +18,9 @@ package final class Watches: Component {
     /// Metrics of watches.
     package var counters: WatchCounters { hub.counters }
 
+    /// Whether the events that were read from history fit into their memory, for the simulator.
+    package var isWithinLimits: Bool { hub.isWithinLimits }
+
     // MARK: Streams
 
     /// Opens a watch stream for a client.

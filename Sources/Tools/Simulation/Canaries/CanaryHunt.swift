@@ -77,7 +77,7 @@ package struct CanaryHunt: Sendable {
             case .readsAreNotConfirmed: Self(.cluster, 10)
             case .compareEndsWithSlice: Self(.member, 30, "large-keys=1")
             case .watcherSkippedAtCompaction: Self(.member, 100, "compactions=40,watches=6")
-            case .watcherOutlivesCompaction: Self(.member, 30)
+            case .watcherOutlivesCompaction, .heldEventsExceedLimit, .deferredRevisionSkipped: Self(.member, 30)
             case .progressOvertakesEvents, .eventsOvertakeProgress, .futureWatchSendsEarly: Self(.member, 10)
             case .watchersSkipInstalledChanges: Self(.cluster, 10, "\(Self.manySnapshots),watches=5")
             case .watchersRepeatInstalledChanges: Self(.cluster, 10, "\(Self.manySnapshots),watches=5")

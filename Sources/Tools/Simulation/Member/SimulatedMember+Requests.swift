@@ -48,9 +48,10 @@ extension SimulatedMember {
         return message
     }
 
-    /// Checks the large messages that the clients have not read.
+    /// Checks the large messages and the events that the clients have not read.
     func checkUnreadMessages() throws(SimulationFailure) {
         try transport.unread.check(maxByteCount: node.settings.responses.maxByteCount)
+        guard node.watches.isWithinLimits else { throw SimulationFailure("events from history exceed their limit") }
     }
 
     /// Returns the current record of a key, without a call; nil if it does not exist.

@@ -50,6 +50,7 @@ package struct SimulationSettings: Equatable, Sendable {
         settings.jobSliceCount = 0
         settings.heldByteCount = 2000
         settings.heldEventCount = 5
+        settings.sharedHeldByteCount = 6000
         return settings
     }
     /// Percentage of requests that are defragmentations or snapshots.
