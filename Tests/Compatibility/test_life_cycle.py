@@ -104,6 +104,13 @@ def test_v2_keys():
                 check("the check can be skipped, and all v3 writes remain", reader.call("KV/Put", key=b"k")["header"]["revision"] == (12 if flags else 2))
 
 
+def test_a_file_name_that_is_not_utf8_does_not_prevent_a_start():
+    with Server() as first:
+        assert first.stop() == 0
+        with open(os.fsencode(first.path("snap")) + b"/tmp\xff", "wb"), Server(data=first.data) as server, server.client() as client:
+            client.call("KV/Put", key=b"k")
+
+
 def test_limited_address_space():
     """Limits the address space with `ulimit -v`, so that the server reserves less of it for the store."""
     server = Server()

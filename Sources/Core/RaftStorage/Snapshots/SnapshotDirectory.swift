@@ -167,8 +167,11 @@ package struct SnapshotDirectory: Sendable {
         if names.isEmpty { return }
         try SnapshotError.onDisk { () throws(DiskError) in
             for name in names {
-                // A directory belongs to the operator, whatever its name.
-                do throws(DiskError) { try disk.remove("\(path)/\(name)") } catch  where error.kind == .isDirectory {}
+                do throws(DiskError) {
+                    try disk.remove("\(path)/\(name)")
+                } catch  where error.kind == .isDirectory || error.kind == .notFound {
+                    // A directory belongs to the operator. So does a name that is not UTF-8, which the list has altered.
+                }
             }
             try disk.syncDirectory(path)
         }
