@@ -149,6 +149,8 @@
 
     /// The cost of a request that has ended still counts, so its lane fills up.
     case admissionKeepsCharges
+    /// A member accepts proposals of clients, however much memory the pending proposals use.
+    case proposalsExceedLimit
     /// A queue that one client has filled also rejects the others.
     case fullQueueRejectsAll
     /// A member that manages its space does not compact its history.

@@ -93,6 +93,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case nodeCompactionWaited
     /// Requests were rejected, because applying entries or committing to the backend lagged too far behind.
     case nodeTooManyRequests
+    /// A proposal was rejected, because the pending proposals used too much memory.
+    case nodeProposalPoolFull
     /// Two members were sent the same snapshot.
     case nodeSnapshotFileShared
     /// A snapshot was not sent, because the follower no longer needed it or this member was no longer the leader.
@@ -165,6 +167,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case snapshotFileUnrecorded
     /// A restart removed incomplete snapshot files left by a crash.
     case snapshotLeftoversRemoved
+    /// The size of the applied entries, and not their number, required a snapshot record.
+    case snapshotRecordedForSize
     /// A request waited, because its lane had no room.
     case admissionQueued
     /// A full queue accepted a request, because its client had less than an equal share.

@@ -159,7 +159,10 @@ package final class Proposals: Component {
             case .own: Int.max
             }
         let factor = byteCount > Self.smallByteCount ? 1 : 2
-        guard pending.byteCount(of: pool) / factor < limit else { throw .tooManyRequests }
+        guard pending.byteCount(of: pool) / factor < limit || Canary.proposalsExceedLimit.isChosen else {
+            reached(.nodeProposalPoolFull)
+            throw .tooManyRequests
+        }
     }
 
     /// Holds a proposal if there is no leader. Throws if Raft rejected it for another reason.

@@ -182,7 +182,9 @@ final class SnapshotRecords: Component {
     /// Counts an applied entry.
     func applied(_ entry: RaftEntry) {
         appliedByteCount += entry.data?.count ?? 0
-        if fullIndex == nil, appliedByteCount >= state.settings.snapshotByteCount { fullIndex = LogIndex(entry.index) }
+        guard fullIndex == nil, appliedByteCount >= state.settings.snapshotByteCount else { return }
+        reached(.snapshotRecordedForSize)
+        fullIndex = LogIndex(entry.index)
     }
 
     /// Handles a record that has been written and synced.

@@ -56,15 +56,13 @@ package struct CanaryHunt: Sendable {
             case .earlierTermsCommitted: Self(.raft, 200, Self.shortLeaderships)
             case .fullDisksIgnored: Self(.puts, .noSpace)
             case .truncationBeforeMeta: Self(.defragmentation, .powerLoss)
-            case .indexOutsideTransaction: Self(.member, 20)
+            case .indexOutsideTransaction, .readPagesReused, .compactionForgotten: Self(.member, 20)
             case .configurationNotStored: Self(.cluster, 20, "members=3,faults.change-members=100,faults.crash=60")
             case .metaBeforePages: Self(.member, 40, "events-between-crashes=30,crashes=20")
-            case .readPagesReused: Self(.member, 20)
             case .damageCopied: Self(.member, 10)
             case .storesOutdated: Self(.cluster, 10, Self.smallLogs)
             case .revisionBackAfterCompaction: Self(.member, 40, "compactions=100,watches=0")
             case .deletionLostAtCompaction: Self(.member, 40, "compactions=40,watches=8,deletes=60")
-            case .compactionForgotten: Self(.member, 20)
             case .readIndexWithoutQuorum:
                 Self(.cluster, 20, "members=3,requests=1500,faults.isolate-leader=100,keys=2,\(Self.manyReaders)")
             case .readIndexBeforeOwnEntry:
@@ -77,7 +75,8 @@ package struct CanaryHunt: Sendable {
             case .readsAreNotConfirmed: Self(.cluster, 10)
             case .compareEndsWithSlice: Self(.member, 30, "large-keys=1")
             case .watcherSkippedAtCompaction: Self(.member, 100, "compactions=40,watches=6")
-            case .watcherOutlivesCompaction, .heldEventsExceedLimit, .deferredRevisionSkipped: Self(.member, 30)
+            case .watcherOutlivesCompaction, .deferredRevisionSkipped: Self(.member, 30)
+            case .heldEventsExceedLimit: Self(.member, 30, "value-bytes=40000,watches=3")
             case .progressOvertakesEvents, .eventsOvertakeProgress, .futureWatchSendsEarly: Self(.member, 10)
             case .watchersSkipInstalledChanges: Self(.cluster, 10, "\(Self.manySnapshots),watches=5")
             case .watchersRepeatInstalledChanges: Self(.cluster, 10, "\(Self.manySnapshots),watches=5")
@@ -97,6 +96,7 @@ package struct CanaryHunt: Sendable {
             case .admissionKeepsCharges, .fullQueueRejectsAll, .spaceNeverCompacted, .spaceNeverDisarmed,
                 .responsesExceedBudget, .streamsExceedBudget, .unreadResponsesStay:
                 Self(.overload, 10)
+            case .proposalsExceedLimit: Self(.overload, 3, "proposal-bytes=20000,capacity-bytes=400000,rounds=100")
             case .lentViewsReleasedEarly: Self(.member, 60, "large-keys=1")
             case .gatewayStreamsStall: Self(.member, 60)
             case .frontEndsStayPaused: Self(.cluster, 10, "front-ends=2,watches=3")

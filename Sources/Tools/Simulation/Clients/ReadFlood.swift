@@ -132,7 +132,8 @@ struct ReadFlood {
             lastListRound = round
             counts["lists", default: 0] += 1
         case (_, .success), (.greedyWrite, .failure(.noSpace)), (.greedyRead, .failure(.compacted)): break
-        case (.greedyWrite, .failure(.responseTooLarge)), (.greedyWrite, .failure(.overloaded)):
+        case (.greedyWrite, .failure(.responseTooLarge)), (.greedyWrite, .failure(.overloaded)),
+            (.greedyWrite, .failure(.tooManyRequests)):
             rejected.insert(number.rawValue)
         case (.greedyWrite, .failure(.responseOmitted)), (.greedyRead, .failure(.responseTooLarge)),
             (.greedyRead, .failure(.overloaded)), (.greedyRead, .failure(.unreadResponses)),

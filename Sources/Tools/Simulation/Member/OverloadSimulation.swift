@@ -14,6 +14,7 @@ internal import Store
 /// * No acknowledged write is lost, and no write that was rejected because of overload is executed.
 /// * The other clients are never rejected because of overload, and wait only a few rounds.
 /// * Every client can write again soon after the space has run out.
+/// * The pending proposals stay within their limit.
 struct OverloadSimulation {
     private static let roundNanoseconds: UInt64 = 20_000_000
     private static let maxWaitingRoundCount = 6
@@ -55,6 +56,7 @@ struct OverloadSimulation {
         )
         (node.space.reservePercent, node.space.countsUsedSpace) = (settings.reservePercent, settings.reservePercent > 0)
         (node.space.retainedRevisionCount, node.space.defragmentationPercent, node.space.disarmsAlarm) = (20, 30, true)
+        node.maxPendingWriteByteCount = settings.proposalByteCount
         node.rangeSlice.byteCount = 1000
         node.responses.maxByteCount = settings.responseByteCount
         node.responses.pacedByteCount = settings.responseByteCount / 4
@@ -85,6 +87,7 @@ struct OverloadSimulation {
                 put(client, byteCount: 0)
             }
             reads.send(to: member, round: round)
+            try checkProposals()
             member.advance(nanoseconds: Self.roundNanoseconds)
             if member.savesSnapshotNext { member.run(.log) }
             for actor in member.runnableActors where actor != .clients { member.run(actor) }
@@ -111,6 +114,14 @@ struct OverloadSimulation {
         member.call(.put, request, CallNumber(rawValue: lastNumber), as: .certificate(request.key))
     }
 
+    /// Small proposals have twice the room, and the last of them may exceed it.
+    private func checkProposals() throws(SimulationFailure) {
+        let byteCount = member.node.proposals.writeByteCount
+        guard byteCount <= 2 * settings.proposalByteCount + 2000 else {
+            throw SimulationFailure("proposals use \(byteCount) bytes, with a limit of \(settings.proposalByteCount)")
+        }
+    }
+
     private mutating func checkResults() throws(SimulationFailure) {
         for (number, result) in member.takeResults() {
             if try reads.check(number, result, round: round) { continue }
@@ -124,7 +135,8 @@ struct OverloadSimulation {
                     acknowledged[client] = (number.rawValue, response.revision, round)
                 }
                 counts["acknowledged writes", default: 0] += 1
-            case .failure(.overloaded) where client == Self.greedyClient:
+            case .failure(.overloaded) where client == Self.greedyClient,
+                .failure(.tooManyRequests) where client == Self.greedyClient:
                 rejected.insert(number.rawValue)
                 counts["writes rejected for overload", default: 0] += 1
             case .failure(.noSpace) where client == Self.greedyClient || settings.reservePercent == 0:
@@ -181,6 +193,8 @@ package enum OverloadRun: SeededRun {
         /// Number of requests for records in each round of a burst, and the budget for their responses.
         var readFloodCount: Int
         var responseByteCount: Int
+        /// The limit for pending writes. In half of the seeds, it can be reached before the capacity.
+        var proposalByteCount: Int
 
         package init(seed: UInt64) {
             var entropy = SeededEntropy(seed: seed)
@@ -194,6 +208,7 @@ package enum OverloadRun: SeededRun {
             gatewayPercent = [0, 10][entropy.below(2)]
             readFloodCount = 1 + entropy.below(6)
             responseByteCount = 120_000 + entropy.below(200_000)
+            proposalByteCount = [20_000, capacityByteCount][entropy.below(2)]
         }
 
         package static var fields: [SettingField<Self>] {
@@ -204,7 +219,7 @@ package enum OverloadRun: SeededRun {
                 .init("reserve-percent", \.reservePercent), .init("front-ends", \.frontEndCount),
                 .init("gateway-percent", \.gatewayPercent, smallest: 0),
                 .init("read-flood", \.readFloodCount, smallest: 0),
-                .init("response-bytes", \.responseByteCount),
+                .init("response-bytes", \.responseByteCount), .init("proposal-bytes", \.proposalByteCount),
             ]
         }
     }

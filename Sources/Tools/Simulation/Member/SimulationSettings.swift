@@ -107,6 +107,7 @@ package struct SimulationSettings: Equatable, Sendable {
         settings.responses.minByteCount = 200
         settings.responses.pacedByteCount = 1000
         settings.watches.jobSliceCount = 3
+        settings.snapshotByteCount = 4 * segmentByteCount
         return settings
     }
 }
