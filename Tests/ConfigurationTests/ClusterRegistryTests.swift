@@ -86,6 +86,14 @@ import Testing
         #expect(keys.pauses.count == 4)
     }
 
+    @Test(arguments: ["a", "b"]) func membersNeedDifferentNames(name: String) {
+        let keys = Keys(size: "3")
+        keys.put("members/b", "b=http://b:1")
+        keys.put("members/c", "\(name)=http://c:1")
+        let error = BootstrapError("failed to join discovery cluster (discovery: members have the same name)")
+        #expect(join(keys) == .failure(error))
+    }
+
     /// Two members register for a cluster of one member. Only the first registration counts.
     @Test func onlyTheFirstRegistrationsCount() {
         let keys = Keys(size: "1")
