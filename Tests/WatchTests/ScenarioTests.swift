@@ -74,6 +74,7 @@ private final class ScenarioPlayer {
         case "tick":
             bench.now += UInt64(try Self.number(words.removeFirst())) * 1_000_000
             bench.hub.tick(now: bench.now)
+        case "step": try bench.hub.step()
         case "counters": return ["\(bench.hub.counters)".replacingOccurrences(of: "WatchCounters", with: "")]
         case "ready":
             return bench.hub.takeAnnounced().map { id in streams.first { $0.value == id.rawValue }?.key ?? "?" }

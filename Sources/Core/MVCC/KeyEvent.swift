@@ -48,14 +48,16 @@ extension MVCCStore {
     /// The changes are complete from the compacted revision on. Before it, only the records that the compaction kept
     /// are visited.
     ///
-    /// - Parameter visit: Receives a change and its record. The record is valid only during the call.
+    /// - Parameters:
+    ///   - sub: The first sub revision to visit in `first`.
+    ///   - visit: Receives a change and its record. The record is valid only during the call.
     /// - Throws: `.store` if a record cannot be read or is malformed.
     package func scanHistory(
-        from first: Int64, _ visit: (KeyEvent.Head, RawSpan) -> Bool
+        from first: Int64, sub: Int64 = 0, _ visit: (KeyEvent.Head, RawSpan) -> Bool
     ) throws(MVCCError) {
         let history = pinHistory()
         defer { release(history) }
-        try history.scan(from: first, visit)
+        try history.scan(from: first, sub: sub, visit)
     }
 
     /// Returns the history so far, for any thread. Release it with `release`.
@@ -79,8 +81,8 @@ package struct PinnedHistory: Sendable {
     package let revision: Int64
 
     /// Visits changes like `MVCCStore.scanHistory`.
-    package func scan(from first: Int64, _ visit: (KeyEvent.Head, RawSpan) -> Bool) throws(MVCCError) {
-        let lower = Revision(main: first, sub: 0).bucketKey()
+    package func scan(from first: Int64, sub: Int64 = 0, _ visit: (KeyEvent.Head, RawSpan) -> Bool) throws(MVCCError) {
+        let lower = Revision(main: first, sub: sub).bucketKey()
         try view.scanRecords(from: lower, to: nil) { (key, value) throws(StoreError) in
             let record = try BucketRecord(key: key, value: value)
             let head = KeyEvent.Head(

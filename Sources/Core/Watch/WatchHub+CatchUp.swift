@@ -88,16 +88,20 @@ extension WatchHub {
         beginCatchUp(watcher)
     }
 
-    /// Drops the held events of a revision, and lets the watcher read them when its stream can send them.
-    private func deferRevision(_ revision: Int64, of watcher: Watcher) {
-        reached(.watchRevisionDeferred)
-        let keptCount = watcher.held.lastIndex { $0.revision < revision }.map { $0 + 1 } ?? 0
+    /// Replaces the held events of a revision with their positions. The scan adds the other positions of this revision.
+    private func beginDeferral(at revision: Revision, of watcher: Watcher) {
+        let keptCount = watcher.held.lastIndex { $0.revision < revision.main }.map { $0 + 1 } ?? 0
+        for held in watcher.held[keptCount...] { watcher.recordDeferred(sub: held.event.revision.sub) }
+        watcher.recordDeferred(sub: revision.sub)
         release(watcher.held[keptCount...], of: watcher)
-        // A copy does not keep the capacity for the dropped events.
-        watcher.held = watcher.held[..<keptCount].map(\.self)
+        watcher.held = Array(watcher.held[..<keptCount])
+        watcher.nextRevision = revision.main
+    }
+
+    private func becomeDeferred(_ watcher: Watcher) {
+        reached(.watchRevisionDeferred)
         leave(watcher)
         watcher.state = .deferred
-        watcher.nextRevision = Canary.deferredRevisionSkipped.isChosen ? revision + 1 : revision
         watcher.stream.lateCount += 1
         deferredCount += 1
         enqueueEvents(of: watcher)
@@ -109,18 +113,18 @@ extension WatchHub {
     /// - Throws: `.store` if a record cannot be read. `responseTooLarge` if the records exceed `maxByteCount`.
     func readDeferredRevision(of watcher: Watcher, maxByteCount: Int) throws(MVCCError) {
         assertAlways(watcher.state == .deferred && watcher.held.isEmpty, "earlier revisions are sent first")
-        let revision = watcher.nextRevision
+        let (revision, runs) = (watcher.nextRevision, watcher.takeDeferredRuns())
         if revision >= mvcc.compactedRevision {
             var byteCount = 0
-            try mvcc.scanHistory(from: revision) { head, record in
-                guard head.revision.main == revision else { return false }
-                if watcher.covers(head.key), watcher.wants(isDeletion: head.isDeletion, revision: revision) {
+            for run in runs where !Canary.deferredRevisionSkipped.isChosen {
+                try mvcc.scanHistory(from: revision, sub: run.lowerBound) { head, record in
+                    guard head.revision <= Revision(main: revision, sub: run.upperBound) else { return false }
                     hold(WatchEvent(event: KeyEvent(head, record: Bytes(copying: record))), for: watcher)
                     byteCount += record.byteCount
+                    return byteCount <= maxByteCount
                 }
-                return byteCount <= maxByteCount
+                guard byteCount <= maxByteCount else { throw .etcd(.responseTooLarge) }
             }
-            guard byteCount <= maxByteCount else { throw .etcd(.responseTooLarge) }
             watcher.nextRevision += 1
         }
         leave(watcher)
@@ -209,6 +213,10 @@ extension WatchHub {
         where watcher.nextRevision >= start && watcher.blockedScan != scanCount
             && watcher.wants(isDeletion: head.isDeletion, revision: revision)
         {
+            guard watcher.deferredRuns.isEmpty else {
+                if revision == watcher.nextRevision { watcher.recordDeferred(sub: head.revision.sub) }
+                continue
+            }
             let hasEventOfRevision = watcher.held.last?.revision == revision
             guard hasEventOfRevision || !isFull(watcher.stream) else {
                 reached(.watchBlockedInScan)
@@ -221,7 +229,7 @@ extension WatchHub {
             if hasRoom(for: shared, on: watcher.stream) {
                 hold(shared, for: watcher)
             } else {
-                deferRevision(revision, of: watcher)
+                beginDeferral(at: head.revision, of: watcher)
             }
         }
     }
@@ -245,6 +253,10 @@ extension WatchHub {
         // Iterates backwards: removing a watcher moves the last one to its index, and that one was already visited.
         for position in (0..<lateList.count).reversed() {
             let watcher = lateList.watchers[position]
+            guard watcher.deferredRuns.isEmpty else {
+                becomeDeferred(watcher)
+                continue
+            }
             let isBlocked = watcher.blockedScan == scanCount
             if !isBlocked, start...end ~= watcher.nextRevision {
                 watcher.nextRevision = end + 1

@@ -179,7 +179,8 @@ extension WatchHub {
             batch.append(event, byteCount: event.byteCount(withPrevious: watcher.wantsPrevious))
         }
         release(watcher.held[..<batch.events.count], of: watcher)
-        watcher.held.removeFirst(batch.events.count)
+        // A copy does not keep the capacity that a large revision has needed.
+        watcher.held = Array(watcher.held[batch.events.count...])
         return batch.events
     }
 

@@ -59,6 +59,8 @@ final class Watcher {
     var held: [WatchEvent] = []
     /// Number of the history scan that this watcher left because its stream was full.
     var blockedScan: UInt64 = 0
+    /// The sub revisions of the events in a deferred revision, so that no second search is necessary.
+    private(set) var deferredRuns: [ClosedRange<Int64>] = []
     /// True if the current `HistoryJob` searches for the keys of this watcher.
     var isInJob = false
 
@@ -113,6 +115,14 @@ final class Watcher {
             unlistedSequences = (logSequences[logSequences.count - 1] + 1)...sequence
         }
     }
+
+    /// Notes the next event of the deferred revision.
+    func recordDeferred(sub: Int64) {
+        guard let last = deferredRuns.last, last.upperBound + 1 == sub else { return deferredRuns.append(sub...sub) }
+        deferredRuns[deferredRuns.count - 1] = last.lowerBound...sub
+    }
+
+    func takeDeferredRuns() -> [ClosedRange<Int64>] { exchange(&deferredRuns, with: []) }
 
     func forgetLogEvents() {
         logSequences = []
