@@ -159,6 +159,9 @@ package final class RangeStreams: Component {
             return
         }
         stream.isChunkReady = isDone || stream.remainingRecordCount <= 0
+        if stream.isChunkReady, !state.responses.isLarge(byteCount: stream.cursor.memoryByteCount, token) {
+            return announceChunk(stream, token)
+        }
         do throws(EtcdError) {
             try state.responses.reserve(stream.cursor.size, for: token, pace: nil)
         } catch {

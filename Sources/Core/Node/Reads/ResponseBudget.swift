@@ -267,8 +267,11 @@ package final class ResponseBudget: Component {
 
     /// Charges a message of a stream that was admitted. Consecutive messages with the same storage are charged once.
     package func chargeMessage(_ bytes: Bytes, on stream: RequestToken) -> ChargeID {
-        // The gateway converts the message for each client.
-        if stream.isGateway { return chargeMessage(byteCount: bytes.count, on: stream) }
+        if stream.isGateway {
+            // The gateway converts the message for each client, and then reports the length of the JSON. Short events
+            // grow much more than the records of a list.
+            return charge(bytes.count * Self.gatewayFactor, length: bytes.count, stream, pace: nil, view: nil)
+        }
         let shared = lastMessage.flatMap { $0.bytes.sharesStorage(with: bytes) ? $0.body : nil }
         let id = charge(bytes.count, length: bytes.count, stream, pace: nil, view: nil, sharing: shared)
         lastMessage = (bytes, shared ?? id)
