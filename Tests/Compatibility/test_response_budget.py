@@ -195,6 +195,11 @@ def unread_watch(server, **fields):
     return unread(server, "/etcdserverpb.Watch/Watch", "etcdserverpb.WatchRequest", {"create_request": {**ALL_KEYS, **fields}})
 
 
+def open_watch(client, **fields):
+    request = encode("etcdserverpb.WatchRequest", {"create_request": {**ALL_KEYS, **fields}})
+    return client.channel.stream_stream("/etcdserverpb.Watch/Watch")(iter([request]), timeout=60)
+
+
 def test_fragments_are_charged():
     with filled(100_000, WITH_LITTLE_MEMORY) as (server, client, growth), contextlib.ExitStack() as stack:
         revision = client.call("KV/DeleteRange", **ALL_KEYS)["header"]["revision"]
@@ -215,20 +220,63 @@ def test_large_revisions_from_history_wait_in_the_database():
         assert wait_until(lambda: server.metric("etcd_debugging_mvcc_watcher_total") == 400 and server.metric(USED) > 100 * MB)
         time.sleep(1)
         assert server.memory("RssAnon") - before < 240 * MB
-        stream = client.channel.stream_stream("/etcdserverpb.Watch/Watch")(
-            iter([encode("etcdserverpb.WatchRequest", {"create_request": {**ALL_KEYS, "start_revision": revisions[-3]}})]), timeout=60)
+        stream = open_watch(client, start_revision=revisions[-3])
         stack.callback(stream.cancel)
         events = (event for response in stream for event in decode("etcdserverpb.WatchResponse", response).get("events", []))
         assert [next(events)["kv"]["mod_revision"] for _ in range(3)] == revisions[-3:]
+
+
+def test_idle_watches_keep_no_memory_of_a_large_revision():
+    """Each watch needs 5 MB for the revision."""
+    with Server(flags=["--max-txn-ops=10000"]) as server, server.client() as client, contextlib.ExitStack() as stack:
+        for start in range(0, 50_000, 10_000):
+            client.call("KV/Txn", success=[{"request_put": {"key": b"k%06d" % number}} for number in range(start, start + 10_000)])
+        revision = client.call("KV/DeleteRange", **ALL_KEYS)["header"]["revision"]
+        before = server.memory("RssAnon")
+        for _ in range(60):
+            stream = open_watch(client, start_revision=revision)
+            stack.callback(stream.cancel)
+            assert len(next(stream)) < 100 and len(next(stream)) > 500_000
+        assert server.memory("RssAnon") - before < 80 * MB
+
+
+def test_short_puts_of_stored_values_wait_for_the_backend():
+    """The new records together need 840 MB."""
+    with filled(MB, WITH_LITTLE_MEMORY) as (server, client, _):
+        client.call("KV/Put", key=b"k", value=bytes(1_400_000))
+        put = client.channel.unary_unary("/etcdserverpb.KV/Put")
+        calls = [put.future(encode("etcdserverpb.PutRequest", {"key": b"k", "ignore_value": True}), timeout=60) for _ in range(600)]
+        while not all(call.done() for call in calls):
+            assert server.memory("RssAnon") < 400 * MB
+            time.sleep(0.01)
+        assert any(call.code() == grpc.StatusCode.OK for call in calls)
+        assert wait_until(lambda: not client.rejection("KV/Put", key=b"mark"), 60)
+
+
+def test_a_transaction_cannot_rewrite_more_than_the_budget():
+    with filled(MB, WITH_LITTLE_MEMORY) as (_, client, _):
+        for number in range(8, 120):
+            client.call("KV/Put", key=b"k%06d" % number, value=bytes(1_400_000))
+        puts = [{"request_put": {"key": b"k%06d" % number, "ignore_value": True}} for number in range(120)]
+        assert "etcdserver: request is too large" in client.rejection("KV/Txn", success=puts)
+        assert len(client.call("KV/Txn", success=puts[:60], failure=puts[60:], timeout=60)["responses"]) == 60
+
+
+def test_a_short_range_stream_does_not_fail_because_of_the_budget():
+    with filled(MB, WITH_LITTLE_MEMORY) as (server, client, _):
+        client.call("KV/Put", key=b"e/1", value=bytes(MB))
+        client.call("KV/Put", key=b"short", value=b"value")
+        with unread(server, "/v3electionpb.Election/Observe", "v3electionpb.LeaderRequest", {"name": b"e"}, count=200):
+            assert wait_until(lambda: server.metric(USED) >= 128 * MB)
+            stream = client.channel.unary_stream("/etcdserverpb.KV/RangeStream")(encode("etcdserverpb.RangeRequest", {"key": b"short"}), timeout=60)
+            assert b"value" in next(stream)
 
 
 def test_a_revision_that_exceeds_the_budget_ends_only_the_watches_that_need_its_records():
     with filled(MB, WITH_LITTLE_MEMORY) as (_, client, _), contextlib.ExitStack() as stack:
         for number in range(8, 200):
             client.call("KV/Put", key=b"k%06d" % number, value=bytes(MB))
-        watch = client.channel.stream_stream("/etcdserverpb.Watch/Watch")
-        watches = [watch(iter([encode("etcdserverpb.WatchRequest", {"create_request": {**ALL_KEYS, "prev_kv": has_records}})]), timeout=60)
-                   for has_records in (True, False)]
+        watches = [open_watch(client, prev_kv=has_records) for has_records in (True, False)]
         for stream in watches:
             stack.callback(stream.cancel)
             next(stream)

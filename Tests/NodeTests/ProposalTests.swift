@@ -128,6 +128,44 @@ import Testing
         #expect(try #require(member.reply(to: later)).get().revision > 1)
     }
 
+    /// Settings with which the uncommitted changes may use 60,000 bytes.
+    private var smallBackend: NodeSettings {
+        var settings = TestMember.settings
+        (settings.commitByteCount, settings.maxFrozenTableCount) = (10_000, 3)
+        return settings
+    }
+
+    /// Logs 100 short puts, each of which writes 10,000 bytes.
+    private func rewriteValue(_ member: TestMember) -> [RequestToken] {
+        member.put("key", Bytes(repeating: 1, count: 10_000))
+        member.commit()
+        var request = PutRequest()
+        (request.key, request.ignoreValue) = (Bytes(text: "key"), true)
+        let tokens = (0..<100).map { _ in member.propose(Proposal(.put, request)) }
+        while !member.logJobs.isEmpty { member.runLog() }
+        return tokens
+    }
+
+    @Test func committedEntriesWaitForAFullBackend() throws {
+        let member = try TestMember.ready(settings: smallBackend)
+        let tokens = rewriteValue(member)
+        #expect(member.node.store.pendingByteCount + member.node.store.frozenByteCount < 75_000)
+        #expect(member.reply(to: member.put("rejected")) == .failure(.tooManyRequests))
+        member.settle()
+        #expect(try tokens.map { try member.reply(to: $0)?.get().revision } == Array(3...102))
+    }
+
+    @Test func aStartCommitsBetweenEntries() throws {
+        let member = try TestMember.ready()
+        _ = rewriteValue(member)
+        // The commit index is written with the next entry.
+        member.put("next")
+        member.runLog()
+        let again = try TestMember(disk: member.crashed(), settings: smallBackend)
+        #expect(again.node.mvcc.currentRevision == 102)
+        #expect(again.node.store.pendingByteCount + again.node.store.frozenByteCount < 75_000)
+    }
+
     /// A hash freezes the current memory table, even a small one. This must not cause rejections.
     @Test func manyHashesDuringACommitDoNotBlockWrites() throws {
         let member = try TestMember.ready()

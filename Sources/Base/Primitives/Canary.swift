@@ -42,6 +42,8 @@
     /// The effects of an entry are committed to the backend before its index, in a separate transaction (rule 3; etcd
     /// 13514).
     case indexOutsideTransaction
+    /// The committed entries that a full backend could not take are never applied.
+    case pausedEntriesSkipped
     /// Raft's configuration is not stored together with the entry that changes it (rule 3; similar to etcd 11651, where
     /// this happened to permissions).
     case configurationNotStored

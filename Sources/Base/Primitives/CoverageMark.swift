@@ -93,6 +93,10 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case nodeCompactionWaited
     /// Requests were rejected, because applying entries or committing to the backend lagged too far behind.
     case nodeTooManyRequests
+    /// Committed entries waited, because the uncommitted changes of the backend used too much memory.
+    case nodeApplyPaused
+    /// A start committed the backend between two entries, for the same reason.
+    case nodeReplayCommitted
     /// A proposal was rejected, because the pending proposals used too much memory.
     case nodeProposalPoolFull
     /// Two members were sent the same snapshot.

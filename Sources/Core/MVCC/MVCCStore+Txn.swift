@@ -77,6 +77,20 @@ extension MVCCStore {
         return byteCount
     }
 
+    /// Returns the bytes of the stored records that a transaction writes again with `ignore_value`, in its larger
+    /// branch.
+    package func rewrittenByteCount(of request: TxnRequest) -> Int {
+        func add(_ total: Int, _ operation: RequestOp) -> Int {
+            switch operation.request {
+            case .put(let put) where put.ignoreValue:
+                total + (index.find(put.key)?.live(at: currentRevision)?.byteCount ?? 0)
+            case .txn(let nested): total + rewrittenByteCount(of: nested)
+            default: total
+            }
+        }
+        return max(request.success.reduce(0, add), request.failure.reduce(0, add))
+    }
+
     // MARK: Compares
 
     /// Evaluates the compares of a transaction of any depth. Returns a request with the same effect in the current

@@ -102,10 +102,9 @@ package final class Node {
         corruptionChecks = CorruptionChecks(
             state, clock: clock, proposals: proposals, reads: reads, peerRequests: peerRequests)
         replication = Replication(
-            state, clock: clock, proposals: proposals, quota: quota, reads: reads, watches: watches, leases: leases,
-            peers: peers,
-            members: members, versions: versions, compactions: compactions, snapshotRecords: snapshotRecords,
-            peerSnapshots: peerSnapshots, installer: snapshotInstaller)
+            state, clock: clock, proposals: proposals, backend: backend, quota: quota, reads: reads, watches: watches,
+            leases: leases, peers: peers, members: members, versions: versions, compactions: compactions,
+            snapshotRecords: snapshotRecords, peerSnapshots: peerSnapshots, installer: snapshotInstaller)
         replication.backups = backups
         let all: [(any Component)?] = [
             // Time, and work that leads to proposals.

@@ -51,8 +51,7 @@ package struct NodeSettings: Sendable {
     package var commitIntervalNanoseconds: UInt64 = 100_000_000
     /// `--backend-batch-limit`: number of changes that triggers a commit of the backend at once.
     package var commitChangeCount = 10_000
-    /// Number of bytes of changes that triggers a commit of the backend at once. Together with `maxFrozenTableCount`,
-    /// it limits the memory for uncommitted changes. etcd needs no such limit, because its writers wait for the commit.
+    /// Number of bytes of changes that triggers a commit of the backend at once.
     package var commitByteCount = 64 << 20
     /// Number of full frozen tables that may wait for the backend commit before proposals are rejected.
     package var maxFrozenTableCount = 8
@@ -138,6 +137,13 @@ package struct NodeSettings: Sendable {
     package init(dataDirectory: String) {
         self.dataDirectory = dataDirectory
     }
+
+    /// Size in bytes of the uncommitted changes above which committed entries wait. etcd needs no such limit, because
+    /// its writers wait for the commit.
+    ///
+    /// Proposals are rejected at half of this size. That does not suffice: a follower cannot reject entries, and a put
+    /// of five bytes with `ignore_value` can write a megabyte.
+    var maxUncommittedByteCount: Int { 2 * maxFrozenTableCount * commitByteCount }
 
     /// `--election-timeout` in ticks.
     var electionTickCount: Int {

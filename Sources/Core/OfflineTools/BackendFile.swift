@@ -47,7 +47,7 @@ package struct BackendFile {
         defer { store.close() }
         begin((store.sizeByteCount, store.sizeInUseByteCount))
         store.beginDefragmentation()
-        try store.commitChanges()
+        try reporting { () throws(BoltError) in try store.commitChanges() }
         return (store.sizeByteCount, store.sizeInUseByteCount)
     }
 
@@ -55,16 +55,6 @@ package struct BackendFile {
     func openExisting() throws(OfflineError) -> Store {
         try reporting { () throws(DiskError) in _ = try disk.byteCount(of: path) }
         return try reporting { () throws(StoreError) in try Store.open(disk: disk, path: path) }
-    }
-}
-
-extension Store {
-    /// Commits all changes to the file, and completes a defragmentation if one is in progress.
-    func commitChanges() throws(OfflineError) {
-        freeze()
-        while var committer = beginCommit(syncedIndex: appliedIndex, continuesDefragmentation: true) {
-            finishCommit(try reporting { () throws(BoltError) in try committer.run() })
-        }
     }
 }
 

@@ -49,7 +49,7 @@ package struct SchemaMigration {
         } else {
             store.put(.meta, key: MetaKey.storageVersion, value: Bytes(text: target.description))
         }
-        try store.commitChanges()
+        try reporting { () throws(BoltError) in try store.commitChanges() }
         return outcome
     }
 

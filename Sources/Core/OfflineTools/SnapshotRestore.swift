@@ -189,7 +189,7 @@ package struct SnapshotRestore {
         let index = UInt64(bootstrap.members.count)
         store.put(.meta, key: MetaKey.consistentIndex, value: Bytes(bigEndian: index))
         store.put(.meta, key: MetaKey.term, value: Bytes(bigEndian: ClusterBootstrap.term.rawValue))
-        try store.commitChanges()
+        try reporting { () throws(BoltError) in try store.commitChanges() }
         return revision
     }
 

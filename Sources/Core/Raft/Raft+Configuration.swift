@@ -45,6 +45,13 @@ extension Raft {
         if configuration.autoLeave, log.type(at: index) == .normal { leaveJointConfigurationIfPossible() }
     }
 
+    /// Reports that the remaining committed entries cannot be applied now. They are returned again after
+    /// `resumeApplying`. Replication and elections continue.
+    package mutating func pauseApplying() { log.pauseApplying() }
+
+    /// Ends a pause, if there is one.
+    package mutating func resumeApplying() { log.isApplyPaused = false }
+
     /// Leaves a joint configuration that was entered with automatic leave (thesis, section 4.3).
     mutating func leaveJointConfigurationIfPossible() {
         guard role == .leader, configuration.autoLeave, !configuration.votersOutgoing.isEmpty, leadTransferee == nil,

@@ -33,9 +33,10 @@ package struct RaftLog {
     package private(set) var syncedIndex: LogIndex
     /// The last committed entry. Invariant: `applied <= committed <= lastIndex`; never decreases.
     package private(set) var committedIndex: LogIndex
-    /// The last committed entry returned for application. Invariant: `applied <= released <= committed`; never
-    /// decreases.
+    /// The last committed entry returned for application. Invariant: `applied <= released <= committed`.
     private(set) var releasedIndex: LogIndex
+    /// Whether committed entries wait in the log, because the store cannot take them.
+    var isApplyPaused = false
     /// The last applied entry. Less than `compactedIndex` only while a snapshot is being installed. Invariant: never
     /// decreases.
     package private(set) var appliedIndex: LogIndex
@@ -229,13 +230,19 @@ package struct RaftLog {
         committedIndex = index
     }
 
-    var hasEntriesToApply: Bool { releasedIndex < committedIndex && !isInstalling }
+    var hasEntriesToApply: Bool { releasedIndex < committedIndex && !isInstalling && !isApplyPaused }
 
     /// Returns the committed entries that were not yet returned for application.
     mutating func release() -> [RaftEntry] {
         guard hasEntriesToApply else { return [] }
         defer { releasedIndex = committedIndex }
         return Array(entries(after: releasedIndex, through: committedIndex))
+    }
+
+    /// Takes back the entries that were returned but not applied, and returns no entries for now.
+    mutating func pauseApplying() {
+        if !Canary.pausedEntriesSkipped.isChosen { releasedIndex = appliedIndex }
+        isApplyPaused = true
     }
 
     /// Marks the entries up to and including `index` as applied.

@@ -236,6 +236,16 @@ package final class Store {
     /// Total size of the keys and values in the frozen tables, in bytes.
     package var frozenByteCount: Int { live.tables.dropFirst().reduce(0) { $0 + $1.byteCount } }
 
+    /// Commits all changes on the calling thread, and completes a defragmentation if one is in progress.
+    ///
+    /// - Precondition: The log has synced all applied entries.
+    package func commitChanges() throws(BoltError) {
+        freeze()
+        while var committer = beginCommit(syncedIndex: appliedIndex, continuesDefragmentation: true) {
+            finishCommit(try committer.run())
+        }
+    }
+
     /// Makes the memory table immutable and starts a new one.
     ///
     /// - Precondition: all effects of the last applied entry have been written.

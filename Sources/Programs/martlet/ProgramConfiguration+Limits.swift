@@ -127,6 +127,7 @@ extension ProgramConfiguration {
         readRequestSize(flags)
         server.servesGateway = flags.boolean("enable-grpc-gateway")
         server.node.responses = ResponseSettings(memoryByteCount: SystemMemory.byteCount())
+        server.node.commitByteCount = min(server.node.commitByteCount, SystemMemory.byteCount() / 64)
         server.grpc.maxRequestByteCount = SystemMemory.byteCount() / 4
         server.acceptor.maxHandshakeByteCount = min(server.acceptor.maxHandshakeByteCount, SystemMemory.byteCount() / 8)
         server.grpc.http2.maxConcurrentStreams = UInt32(clamping: flags.unsigned("max-concurrent-streams"))

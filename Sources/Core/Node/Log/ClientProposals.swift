@@ -39,6 +39,7 @@ package final class ClientProposals {
             return state.reject(token, error)
         }
         guard !hasTooLargeResponse(operation, sender, token) else { return state.reject(token, .responseTooLarge) }
+        guard !hasTooLargeChanges(operation, sender) else { return state.reject(token, .requestTooLarge) }
         // The error about the size takes precedence.
         guard proposal.payload.count <= state.settings.maxRequestByteCount,
             rejection(of: operation, proposal, sender) != nil
@@ -70,6 +71,14 @@ package final class ClientProposals {
         default: return false
         }
         return byteCount > state.responses.maxRecordByteCount(for: token) && isPermitted(operation, sender)
+    }
+
+    /// Returns true if a permitted transaction would write more than the budget for responses allows it to read. An
+    /// entry is applied at once, so it would exhaust the memory of every member, and again at every start.
+    private func hasTooLargeChanges(_ operation: RaftOperation, _ sender: Sender) -> Bool {
+        guard case .txn(let request) = operation else { return false }
+        return state.mvcc.rewrittenByteCount(of: request) > state.settings.responses.maxByteCount
+            && isPermitted(operation, sender)
     }
 
     private func isPermitted(_ operation: RaftOperation, _ sender: Sender) -> Bool {

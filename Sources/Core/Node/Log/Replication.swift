@@ -18,6 +18,7 @@ final class Replication: Component {
     var backups: BackupScheduler?
     private let clock: RaftClock
     private let proposals: Proposals
+    private let backend: Backend
     private let quota: QuotaGuard
     private let reads: Reads
     private let watches: Watches
@@ -31,13 +32,15 @@ final class Replication: Component {
     private let installer: SnapshotInstaller
 
     init(
-        _ state: NodeState, clock: RaftClock, proposals: Proposals, quota: QuotaGuard, reads: Reads, watches: Watches,
-        leases: LeaseKeeper, peers: Peers, members: MemberChanges, versions: ClusterVersions, compactions: Compactions,
-        snapshotRecords: SnapshotRecords, peerSnapshots: PeerSnapshots, installer: SnapshotInstaller
+        _ state: NodeState, clock: RaftClock, proposals: Proposals, backend: Backend, quota: QuotaGuard, reads: Reads,
+        watches: Watches, leases: LeaseKeeper, peers: Peers, members: MemberChanges, versions: ClusterVersions,
+        compactions: Compactions, snapshotRecords: SnapshotRecords, peerSnapshots: PeerSnapshots,
+        installer: SnapshotInstaller
     ) {
         self.state = state
         self.clock = clock
         self.proposals = proposals
+        self.backend = backend
         self.quota = quota
         self.reads = reads
         self.watches = watches
@@ -83,6 +86,7 @@ final class Replication: Component {
     /// Executes Raft's effects. This continues while a batch is being written, except for messages that must wait for
     /// the sync.
     func step() {
+        if !backend.isFull { state.raft.resumeApplying() }
         guard canRun else { return }
         // A new commit index alone starts no batch, because it needs no sync.
         if state.raft.hasEffects { execute(state.raft.takeEffects()) }
@@ -120,6 +124,11 @@ final class Replication: Component {
 
     private func apply(_ entries: [RaftEntry]) {
         for entry in entries where !state.isStopped {
+            guard !backend.isFull else {
+                reached(.nodeApplyPaused)
+                state.raft.pauseApplying()
+                break
+            }
             do throws(ApplyError) {
                 try apply(entry)
             } catch {

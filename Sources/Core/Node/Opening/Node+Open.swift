@@ -80,7 +80,7 @@ struct NodeOpening {
         var notes = notes + addressSpaceNotes + truncationNotes(log)
         notes += try recoverMembership(log, applier)
         // Raft needs the configuration that results from all committed entries, so apply them first.
-        var replay = Replay()
+        var replay = Replay(maxUncommittedByteCount: settings.maxUncommittedByteCount)
         try replay.apply(log.committedEntries, to: applier)
         if settings.forcesNewCluster {
             try replay.apply(try forceNewCluster(&log, applier.cluster), to: applier)
@@ -146,6 +146,7 @@ struct NodeOpening {
 
 /// The entries that a start applies, because the store does not contain them yet.
 private struct Replay {
+    let maxUncommittedByteCount: Int
     /// Index of the last entry that requires a snapshot at once; nil if there is none.
     private(set) var forcedSnapshotIndex: LogIndex?
     /// Events to report once the member runs.
@@ -153,6 +154,11 @@ private struct Replay {
 
     mutating func apply(_ entries: ArraySlice<RaftEntry>, to applier: Applier) throws(NodeError) {
         for entry in entries {
+            if applier.store.pendingByteCount > maxUncommittedByteCount {
+                reached(.nodeReplayCommitted)
+                // Opening the log has synced its entries (ordering rule 3).
+                do throws(BoltError) { try applier.store.commitChanges() } catch { throw NodeError(error) }
+            }
             do throws(ApplyError) {
                 let outcome = try applier.apply(entry) { _ in .unwanted }
                 if outcome.forcesSnapshot { forcedSnapshotIndex = LogIndex(entry.index) }

@@ -29,14 +29,19 @@ package final class Backend: Component {
     /// Returns whether this number of freezes is committed to the file.
     package func isCommitted(freezeCount: Int) -> Bool { state.store.committedFreezeCount >= freezeCount }
 
+    /// True if no further entry may be applied before a commit.
+    var isFull: Bool {
+        state.store.pendingByteCount + state.store.frozenByteCount > state.settings.maxUncommittedByteCount
+    }
+
     /// True if the backlog of uncommitted changes exceeds the limit; new proposals are then rejected. Small tables that
     /// were frozen for hashes or snapshots do not count: many of these requests must not block writes.
     var isBehind: Bool {
         let limit = state.settings.maxFrozenTableCount
         let store = state.store
-        guard store.frozenTableCount > limit else { return false }
+        guard store.frozenTableCount > limit else { return isFull }
         return store.frozenChangeCount > limit * state.settings.commitChangeCount
-            || store.frozenByteCount > limit * state.settings.commitByteCount
+            || store.frozenByteCount > limit * state.settings.commitByteCount || isFull
     }
 
     var nextDeadline: UInt64 {
@@ -59,12 +64,12 @@ package final class Backend: Component {
         disposeUnreadStores()
         guard !state.raft.isInstalling else { return }
         let store = state.store
-        let isFull =
+        let isTableFull =
             store.pendingChangeCount >= state.settings.commitChangeCount
             || store.pendingByteCount >= state.settings.commitByteCount
         let isScheduled =
             state.now - lastFreeze >= state.settings.commitIntervalNanoseconds && store.frozenTableCount == 0
-        if isFull || (isScheduled && store.pendingChangeCount > 0) { freeze() }
+        if isTableFull || (isScheduled && store.pendingChangeCount > 0) { freeze() }
         guard store.frozenTableCount > 0 || nextDefragmentationSlice != nil else { return }
         // Ordering rule 3: the file may only contain entries that are committed and synced in the local log.
         let durableIndex = min(state.raft.log.syncedIndex, state.raft.log.committedIndex)
