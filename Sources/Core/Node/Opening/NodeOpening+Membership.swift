@@ -39,10 +39,8 @@ extension NodeOpening {
     /// facts from the file (ordering rule 11).
     private func commitCorrections() throws(NodeError) {
         guard store.appliedIndex > .zero else { return }
-        store.freeze()
-        guard var committer = store.beginCommit(syncedIndex: store.appliedIndex) else { return }
         do throws(BoltError) {
-            store.finishCommit(try committer.run())
+            try store.commitChanges()
         } catch {
             throw NodeError(error)
         }

@@ -170,7 +170,7 @@ package struct SnapshotDirectory: Sendable {
                 do throws(DiskError) {
                     try disk.remove("\(path)/\(name)")
                 } catch  where error.kind == .isDirectory || error.kind == .notFound {
-                    // A directory belongs to the operator. So does a name that is not UTF-8, which the list has altered.
+                    // Directories belong to the operator. So do names that are not UTF-8, which `list` alters.
                 }
             }
             try disk.syncDirectory(path)
