@@ -146,4 +146,36 @@ import Testing
             #expect(records.take().isEmpty)
         }
     }
+
+    @Test func changesOfMembersAndRolesNameTheirTargets() throws {
+        try TestMember.with(services: records.settings) { member in
+            var update = MemberUpdateRequest()
+            (update.id, update.peerURLs) = (0xab, [Bytes(text: "http://a:1")])
+            _ = try member.error("Cluster/MemberUpdate", update)
+            var revoke = AuthRoleRevokePermissionRequest()
+            (revoke.role, revoke.key) = (Bytes(text: "role"), Bytes(text: "key"))
+            _ = try member.error("Auth/RoleRevokePermission", revoke)
+            let lines = records.take()
+            try #require(lines.count == 2)
+            #expect(lines[0].contains(#""member":"ab","peer_url":"http://a:1""#))
+            #expect(lines[1].contains(#""target_role":"role""#) && lines[1].contains(#""key":"key""#))
+        }
+    }
+
+    @Test func theKeysOfALargeTransactionAreCounted() throws {
+        try TestMember.with(services: records.settings) { member in
+            var txn = TxnRequest()
+            txn.success = (0..<8).map { outer in
+                var (inner, operation) = (TxnRequest(), RequestOp())
+                for number in 0..<40 as Range<UInt8> {
+                    operation.request = .put(put([UInt8(outer), number]))
+                    inner.success.append(operation)
+                }
+                operation.request = .txn(inner)
+                return operation
+            }
+            _ = try member.error("KV/Txn", txn)
+            #expect(records.take().first?.contains(#""omitted_keys":20,"#) == true)
+        }
+    }
 }

@@ -1,5 +1,8 @@
 import EtcdMessages
+import GRPCCore
+import Node
 import Primitives
+import Synchronization
 import Testing
 
 @testable import ClientAPI
@@ -209,5 +212,26 @@ import Testing
         request.authUserAdd?.password = Bytes(text: "secret")
         request.authUserAdd?.hashedPassword = Bytes(text: "secret")
         #expect(RequestText.text(ofEntry: request.encoded()) == header + #"auth_user_add:<name:"root" > "#)
+    }
+
+    @Test func aSlowRequestIsReportedWithTheSizeOfItsLargeResponse() throws {
+        let reports = Mutex<[RequestStats]>([])
+        var settings = EtcdServicesSettings()
+        settings.reportRequest = { stats in reports.withLock { $0.append(stats) } }
+        try TestMember.with(services: settings) { member in
+            try member.put("key", String(repeating: "v", count: 20_000))
+            member.isLogStalled = true
+            var request = put("key", "new")
+            request.prevKv = true
+            let call = member.client.startUnary("/etcdserverpb.KV/Put", message: request.encoded())
+            member.runUntilIdle()
+            #expect(member.services.requestText(of: RequestToken(call)).hasPrefix(#"key:"key" value_size:3"#))
+            member.advance(seconds: 0.4)
+            member.isLogStalled = false
+            let response = try member.result(of: call).get()
+            let byteCounts = reports.withLock { $0.map(\.responseByteCount) }
+            #expect(response.count > 20_000)
+            #expect(byteCounts == [response.count])
+        }
     }
 }

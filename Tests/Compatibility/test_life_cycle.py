@@ -9,6 +9,8 @@ import tempfile
 import time
 import urllib.request
 
+import pytest
+
 from support.checks import check
 from support.kills import AnyMoment, Trial
 from support.servers import ETCD, ETCDCTLS, SERVER, Server, environment, log_records, run, wait_until
@@ -109,6 +111,13 @@ def test_a_file_name_that_is_not_utf8_does_not_prevent_a_start():
         assert first.stop() == 0
         with open(os.fsencode(first.path("snap")) + b"/tmp\xff", "wb"), Server(data=first.data) as server, server.client() as client:
             client.call("KV/Put", key=b"k")
+
+
+@pytest.mark.parametrize("mode", [0o700, 0o750])
+def test_a_data_directory_that_others_can_read_is_reported(tmp_path, mode):
+    tmp_path.chmod(mode)
+    with Server(data=str(tmp_path)) as server:
+        assert any("can be read by others (mode 750)" in record["msg"] for record in log_records(server.log)) == (mode == 0o750)
 
 
 def test_limited_address_space():

@@ -79,4 +79,36 @@ import Testing
             if saved > 0 { #expect(try restore(.latest, after) >= saved, "operation \(number)") }
         }
     }
+
+    @Test func aShutdownSavesTheRemainingEntries() throws {
+        let (member, writer) = (try member(), writer(disk))
+        run(member, writer, intervals: 2)
+        member.put("last")
+        member.settle()
+        let backups = try #require(member.node.backups)
+        backups.finish()
+        member.pump()
+        #expect(!backups.isFinished)
+        member.complete(member.backupJobs.removeFirst().run(writer))
+        #expect(backups.isFinished && NodeStatus(of: member.node).backups?.savedRevision == 4)
+        #expect(try restore(.latest, disk) == 4)
+    }
+
+    @Test func aSnapshotHasTheRevisionOfTheCommitThatContainsIt() throws {
+        let (member, writer) = (try member(), writer(disk))
+        member.advance(milliseconds: 10_000)
+        member.put("before")
+        member.runLog()
+        member.advance(milliseconds: 100)
+        #expect(member.commitJob != nil)
+        // The writer requests a snapshot while this commit runs, and a later freeze joins the next commit.
+        member.complete(member.backupJobs.removeFirst().run(writer))
+        member.put("later")
+        member.runLog()
+        member.node.backend.freeze()
+        member.settle()
+        member.complete(member.backupJobs.removeFirst().run(writer))
+        #expect(try BackupSeries.all(in: "/backups", disk).map(\.manifests.first?.revision) == [3])
+        #expect(try restore(.latest, disk) == 3)
+    }
 }

@@ -101,4 +101,17 @@ import Testing
         member.close()
         #expect(throws: StoreError.self) { try snapshot.read(offset: 8192, count: 1) }
     }
+
+    @Test func aSnapshotThatIsClosedDuringAReadIsReleasedAfterIt() throws {
+        let member = try TestMember.ready()
+        let viewCount = member.node.store.openViewCount
+        let token = open(member)
+        member.settle()
+        member.node.clientSnapshots.readNext(token)
+        member.pump()
+        member.node.clientSnapshots.close(token)
+        #expect(member.node.store.openViewCount == viewCount + 1 && member.readJobs.count == 1)
+        member.settle()
+        #expect(member.node.store.openViewCount == viewCount && member.chunks.isEmpty)
+    }
 }

@@ -76,7 +76,7 @@ import Testing
         cluster.close()
     }
 
-    @Test func aDowngradeEndsWhenAllMembersHaveTheTargetVersion() throws {
+    @Test func aDowngradeContinuesWhileAMemberHasTheNewerVersion() throws {
         let cluster = try TestCluster.ready()
         try downgrade(cluster, .enable, "3.5.0")
         #expect(cluster.up.allSatisfy { $0.node.applier.cluster.isDowngradeInProgress })

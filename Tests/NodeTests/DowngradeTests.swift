@@ -181,4 +181,17 @@ import Testing
         let status = try AuthStatusResponse(decoding: reply.body)
         #expect(reply.revision == 1 && !status.enabled && status.authRevision == 1)
     }
+
+    @Test func aDowngradeEndsWhenAllMembersHaveTheTargetVersion() throws {
+        let member = try TestMember.ready()
+        _ = try request(member, .enable, "3.5")
+        wait(member)
+        wait(member)
+        #expect(member.node.applier.cluster.downgrade.isEnabled)
+        var settings = TestMember.settings
+        settings.etcdVersion = .etcd35
+        let older = try TestMember.ready(disk: member.crashed(), settings: settings)
+        wait(older)
+        #expect(!older.node.applier.cluster.downgrade.isEnabled && older.node.applier.cluster.version == .etcd35)
+    }
 }

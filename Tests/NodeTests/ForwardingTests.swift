@@ -178,4 +178,33 @@ import Testing
         cluster.settle()
         #expect(target.hasResponse(after))
     }
+
+    @Test func aMembershipChangeIsDroppedDuringALeadershipTransfer() throws {
+        let cluster = try TestCluster.ready()
+        defer { cluster.close() }
+        cluster.advance(milliseconds: 6000)
+        let (leader, target) = (try cluster.theLeader(), try cluster.followers()[0].node.memberID)
+        cluster.stalledLogs = [target]
+        leader.put("a")
+        cluster.settle()
+        leader.node.leadership.move(to: target, leader.token())
+        let token = leader.token()
+        leader.node.members.add(peerURLs: [Bytes(text: "http://127.0.0.1:1")], isLearner: true, token)
+        leader.pump()
+        #expect(leader.reply(to: token) == .failure(.proposalDropped))
+    }
+
+    @Test func aReadOfUsersTimesOutWithoutAConnectionToTheLeader() throws {
+        var settings = TestCluster.settings
+        settings.requestTimeoutNanoseconds = 300_000_000
+        let cluster = try TestCluster.ready(settings: settings)
+        defer { cluster.close() }
+        cluster.advance(milliseconds: 3000)
+        let follower = try cluster.followers()[0]
+        cluster.isolate(follower)
+        let token = follower.token()
+        follower.node.users.read(.authStatus, token)
+        cluster.advance(milliseconds: 500)
+        #expect(follower.reply(to: token) == .failure(.timeoutDueToConnectionLost))
+    }
 }

@@ -107,4 +107,36 @@ import Watch
         #expect(member.node.watches.nextMessage(stream) != nil)
         #expect(member.node.watches.acceptsRequests(on: stream))
     }
+
+    @Test func onlyShortEventsFromHistoryPassAFullBudget() throws {
+        let member = try TestMember.ready()
+        member.put("short")
+        member.put("long", Bytes(repeating: 1, count: 20_000))
+        member.settle()
+        let responses = member.node.responses
+        responses.hold(byteCount: member.node.settings.responses.maxByteCount, on: RequestToken(.call, 1000))
+        let streams = ["short", "long"].map { watch(member, $0, from: 1) }
+        func messageCount(_ stream: RequestToken) -> Int {
+            (0..<3).count { _ in member.node.watches.nextMessage(stream) != nil }
+        }
+        #expect(streams.map(messageCount) == [2, 1], "both report their creation")
+        responses.hold(byteCount: 0, on: RequestToken(.call, 1000))
+        #expect(streams.map(messageCount) == [0, 1])
+    }
+
+    /// The revision is held in the first case, and deferred in the second.
+    @Test(arguments: [1 << 20, 0]) func aRevisionAboveHalfOfTheBudgetEndsTheStream(sharedByteCount: Int) throws {
+        var settings = TestMember.settings
+        settings.responses.maxByteCount = 200_000
+        settings.watches.sharedHeldByteCount = sharedByteCount
+        let member = try TestMember.ready(settings: settings)
+        member.put("key", Bytes(repeating: 1, count: 150_000))
+        member.settle()
+        let stream = watch(member, "key", from: 1)
+        #expect(member.node.watches.nextMessage(stream) != nil && member.node.watches.nextMessage(stream) == nil)
+        member.pump()
+        #expect(member.reply(to: stream) == .failure(.responseTooLarge))
+        let counters = member.node.watches.counters
+        #expect(counters.streamCount == 0 && counters.slowWatcherCount == 0 && counters.pendingEventCount == 0)
+    }
 }

@@ -1,7 +1,9 @@
 import EtcdMessages
 import GRPCCore
+import Node
 import Primitives
 import Testing
+import Watch
 
 /// Changes of the elected leader, and their observers.
 @Suite struct LeadershipTests {
@@ -85,5 +87,18 @@ import Testing
             member.settle()
         }
         #expect(try values(observer) == (0...20).map(String.init) + ["next"])
+    }
+
+    @Test func anObserverOfALargeValueWaitsForMemory() throws {
+        let value = String(repeating: "v", count: 20_000)
+        _ = member.campaign("e", lease: 1, value)
+        member.settle()
+        let other = RequestToken(.call, 1000)
+        member.node.responses.hold(byteCount: member.node.settings.responses.maxByteCount, on: other)
+        let observer = member.observe("e")
+        #expect(try values(observer).isEmpty && member.node.watches.counters.streamCount == 0)
+        member.node.responses.hold(byteCount: 0, on: other)
+        member.settle()
+        #expect(try values(observer) == [value])
     }
 }

@@ -179,4 +179,9 @@ private final class Responses: Sendable {
         #expect(checks.map(\.successCount) == [1, 1, 1] && checks.map(\.failureCount) == [1, 0, 0])
         #expect(checks.map(\.lastSucceeded) == [true, true, true])
     }
+
+    @Test func profilesAreNotFoundWithAHint() throws {
+        try get("/debug/pprof/heap")
+        #expect(responses.statuses == [404] && responses.bodies[0].contains("use perf"))
+    }
 }

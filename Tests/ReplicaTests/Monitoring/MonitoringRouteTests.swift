@@ -60,4 +60,13 @@ import Testing
             #expect(try match(target, MonitoringRoutes.probes) != nil, "\(target)")
         }
     }
+
+    @Test(arguments: [
+        ("/health", true), ("/health?serializable=true", false), ("/readyz", true), ("/livez", false),
+        ("/readyz/linearizable_read", true), ("/readyz/serializable_read", false), ("/metrics", false),
+    ])
+    func onlyLinearizableReadsNeedAQuorum(target: String, needsQuorum: Bool) throws {
+        let request = try #require(HTTPRequest(method: "GET", target: target))
+        #expect(try match(target)?.needsQuorum(request.query) == needsQuorum)
+    }
 }
