@@ -77,6 +77,20 @@ import Testing
         #expect(Bytes(bytes[..<60]).text.hasPrefix("Martlet: CRC-32C checksums of the pages"))
     }
 
+    /// A block has the checksums of 126 pages. The file ends before, at or after the end of the first block, or has
+    /// blocks in which no node begins.
+    @Test(arguments: Array(118...123) + [400])
+    func aGrowingFileKeepsItsChecksums(valuePageCount: Int) throws {
+        let disk = makeDisk()
+        let file = try BoltFile.open(disk: disk, path: path, settings: smallSettings)
+        let change = BoltChange(key: [1], value: Bytes(repeating: 1, count: valuePageCount * 1024))
+        try file.commit([BoltBucketChanges(bucket: Bytes(text: "key"), changes: [change])])
+        file.close()
+        let inspection = try BoltInspection(disk: disk, path: path)
+        defer { inspection.close() }
+        #expect(inspection.checksums == .verified)
+    }
+
     @Test func aMissingChecksumFileIsCreated() throws {
         let disk = makeDisk()
         try Self.commit(1, to: disk, Self.withoutChecksums)

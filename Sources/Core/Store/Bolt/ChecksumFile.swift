@@ -45,6 +45,9 @@ final class ChecksumFile: Sendable {
     /// Returns the path of the checksum file.
     static func path(for path: String) -> String { path + ".checksums" }
 
+    /// Returns the number of blocks with checksums that a state needs.
+    private static func blockCount(of meta: BoltMeta) -> Int { Int(meta.highWaterMark / UInt64(checksumsInBlock)) + 1 }
+
     // MARK: Reading
 
     /// Reads the checksums of a state of the file into `table`.
@@ -64,8 +67,7 @@ final class ChecksumFile: Sendable {
             file.close()
             return nil
         }
-        let blockCount = Int(meta.highWaterMark / UInt64(checksumsInBlock)) + 1
-        guard try readBlocks(blockCount, of: file, into: table) else {
+        guard try readBlocks(blockCount(of: meta), of: file, into: table) else {
             file.close()
             return nil
         }
@@ -117,7 +119,7 @@ final class ChecksumFile: Sendable {
         let target = Self.path(for: path)
         // A real etcd removes leftover files whose names begin with `db.tmp` (v3.6 `server/etcdserver/bootstrap.go`).
         let temporary = path + ".tmp.checksums"
-        let blockCount = Int(meta.highWaterMark / UInt64(checksumsInBlock)) + 1
+        let blockCount = Self.blockCount(of: meta)
         let blocksInWrite = 2048
         return try onDisk { () throws(DiskError) in
             let file = try disk.open(temporary, .create)
@@ -142,9 +144,15 @@ final class ChecksumFile: Sendable {
     }
 
     /// Returns the writes that store the checksums of `pages` from `table`, and the state that they belong to.
-    static func writes(of pages: [UInt64], meta: BoltMeta, table: PageTable) -> [(bytes: Bytes, offset: Int)] {
+    ///
+    /// - Parameter old: the state before the transaction.
+    static func writes(
+        of pages: [UInt64], meta: BoltMeta, after old: BoltMeta, table: PageTable
+    ) -> [(bytes: Bytes, offset: Int)] {
         var writes: [(bytes: Bytes, offset: Int)] = []
         var blocks = pages.map { Int($0 / UInt64(checksumsInBlock)) }
+        // `open` requires all blocks up to that of the high-water mark, even if no node begins in them.
+        blocks += stride(from: blockCount(of: old), to: blockCount(of: meta), by: 1)
         blocks.sort()
         var index = 0
         while index < blocks.count {

@@ -228,7 +228,8 @@ extension CommitPlan {
             effects.append(.writePages(write.bytes, offset: Int(write.firstPage) * pageSize))
         }
         if input.settings.keepsChecksums {
-            for (bytes, offset) in ChecksumFile.writes(of: writer.checksums.map(\.page), meta: meta, table: table) {
+            let pages = writer.checksums.map(\.page)
+            for (bytes, offset) in ChecksumFile.writes(of: pages, meta: meta, after: input.base.root, table: table) {
                 effects.append(.writeChecksums(bytes, offset: offset))
             }
         }
