@@ -2,10 +2,10 @@ import Environment
 import EtcdMessages
 import Primitives
 import SimulatedPlatform
-import Store
 import Testing
 
 @testable import OfflineTools
+@testable import Store
 
 @Suite struct BackendFileTests {
     private let disk: SimulatedDisk
@@ -72,5 +72,27 @@ import Testing
         try data.defragment()
         let after = try data.status()
         #expect(after.byteCount < before.byteCount && after.hash == before.hash)
+    }
+
+    @Test func aMalformedRecordIsReported() throws {
+        let revision = Revision(main: 5, sub: 0)
+        let store = try file.openExisting()
+        store.put(.key, key: revision.bucketKey(), value: [0xff])
+        try store.commitChanges()
+        store.close()
+        let error = OfflineError("corrupt store: the record of revision \(revision) is not a KeyValue")
+        #expect(throws: error) { try file.status() }
+        #expect(throws: error) { try file.keyspaceHash(revision: 0) }
+    }
+
+    @Test func aWrongFreeListFailsTheIntegrityCheck() {
+        var bytes = BoltFile.newFile(pageSizeByteCount: 1024)
+        // The count in the header of the free list.
+        bytes[2048 + 10] = 1
+        disk.place(bytes, at: "/db")
+        let problem = BoltError.corrupt("page 0 in the free list is in use or out of order")
+        #expect(throws: OfflineError("snapshot file integrity check failed. 1 errors found.\n\(problem)")) {
+            try BackendFile(disk: disk, path: "/db").status()
+        }
     }
 }

@@ -47,7 +47,7 @@ import Testing
         #expect(try version == "3.9.0")
     }
 
-    private func append(_ request: InternalRaftRequest) throws {
+    private func append(_ request: InternalRaftRequest, type: RaftEntryType = .normal) throws {
         let directory = "/data/member/wal"
         let snapshot = try WALReader.validSnapshots(disk: disk, directory: directory).last
         let contents = try WALReader.readToAppend(disk: disk, directory: directory, from: snapshot)
@@ -55,6 +55,7 @@ import Testing
         var entry = RaftEntry()
         entry.index = 2
         entry.term = 1
+        entry.type = type
         entry.data = request.encoded()
         try writer.append(state: nil, entries: [entry])
         try writer.sync()
@@ -77,5 +78,21 @@ import Testing
         let error = #expect(throws: OfflineError.self) { try migrate(to: .etcd35) }
         #expect(error?.description.hasPrefix("cannot downgrade storage, WAL contains newer entries") == true)
         #expect(try version == "3.6.0")
+    }
+
+    @Test func aConfigurationChangeIsNotReadAsARequest() throws {
+        var request = InternalRaftRequest()
+        request.downgradeVersionTest = DowngradeVersionTestRequest()
+        request.downgradeVersionTest?.ver = Bytes(text: "3.6.0")
+        try append(request, type: .confChange)
+        #expect(try migrate(to: .etcd35) == .migrated)
+    }
+
+    @Test func anInvalidStorageVersionIsRejected() throws {
+        let store = try Store.open(disk: disk, path: "/data/member/snap/db")
+        store.put(.meta, key: MetaKey.storageVersion, value: Bytes(text: "three"))
+        try store.commitChanges()
+        store.close()
+        #expect(throws: OfflineError("the storage version is invalid: three")) { try migrate(to: .etcd35) }
     }
 }

@@ -225,4 +225,23 @@ import Testing
         }
         #expect(number > 40)
     }
+
+    @Test func anUnknownNameIsRejected() throws {
+        let disk = try SampleSnapshot.disk()
+        #expect(throws: OfflineError("couldn't find local name \"d\" in the initial cluster configuration")) {
+            try restore(named: "d").run(on: disk)
+        }
+        #expect(disk.names(in: "/data").isEmpty)
+    }
+
+    @Test func anUnfinishedRestorePreventsAStartUntilItIsRepeated() throws {
+        let disk = try SampleSnapshot.disk()
+        disk.placeDirectory("/data/restore.tmp")
+        let settings = NodeSettings(dataDirectory: "/data")
+        let text =
+            #"the restore of "/data" is incomplete: repeat it, or remove "/data/restore.tmp" to start without it"#
+        #expect(throws: OfflineError(text)) { try SnapshotRestore.checkNoneIsUnfinished(for: settings, on: disk) }
+        try restore().run(on: disk)
+        try SnapshotRestore.checkNoneIsUnfinished(for: settings, on: disk)
+    }
 }

@@ -1,0 +1,157 @@
+import Apply
+import Environment
+import EtcdMessages
+import Primitives
+import RaftStorage
+import SimulatedPlatform
+import Store
+import Testing
+
+@testable import OfflineTools
+
+/// The findings for files that have valid checksums, but wrong or contradictory contents.
+@Suite struct FindingTests {
+    private let directory: RestoredDirectory
+    private let database = "member/snap/db"
+    private var disk: SimulatedDisk { directory.disk }
+
+    init() throws {
+        directory = try RestoredDirectory()
+    }
+
+    @Test func aMissingLogIsReportedInJSON() throws {
+        #expect(try directory.findings() == [])
+        try disk.removeTree(RestoredDirectory.logDirectory)
+        let expected = """
+            [{"severity":"error","file":"member/wal","position":"","problem":"there is no log",\
+            "recovery":"the database"}]
+            """
+        #expect(try DirectoryCheckTests.check(disk).json[field: "findings"]?.encoded().text == expected)
+    }
+
+    @Test func anInaccessibleDirectoryIsAnError() {
+        disk.inject(.fail(.inputOutput), atNext: .status)
+        let error = DiskError(.inputOutput, operation: "status", path: RestoredDirectory.databasePath)
+        #expect(throws: RecoveryError.disk(error)) { try directory.findings() }
+    }
+
+    // MARK: Database
+
+    @Test func aMalformedRecordIsAnError() throws {
+        try directory.changeDatabase { $0.put(.alarm, key: [0xff], value: []) }
+        let problem = "the alarms cannot be read: a record in bucket alarm is malformed"
+        let expected = Finding(.error, database, problem, recovery: "the records of the other buckets")
+        #expect(try directory.findings() == [expected])
+    }
+
+    @Test func aMissingLeaseIsAWarning() throws {
+        try directory.addKey(lease: 5)
+        let expected = Finding(
+            .warning, database, at: "bucket key", "1 keys belong to leases that do not exist",
+            recovery: "the keys are complete, but never expire")
+        #expect(try directory.findings() == [expected])
+    }
+
+    @Test func aDatabaseWithoutATermIsAWarning() throws {
+        try directory.changeDatabase { $0.delete(.meta, key: MetaKey.term) }
+        let expected = Finding(
+            .warning, database, "the database was written by etcd 3.4 or earlier",
+            recovery: "all data; start it with etcd 3.5 before Martlet")
+        #expect(try directory.findings() == [expected])
+    }
+
+    @Test func anEmptyDatabaseAfterARestoreIsAnError() throws {
+        disk.lose(RestoredDirectory.databasePath)
+        try directory.changeDatabase { _ in }
+        let expected = Finding(
+            .error, database, "the database is empty, but a snapshot was restored into it",
+            recovery: "nothing: restore the snapshot again")
+        #expect(try directory.findings() == [expected])
+    }
+
+    /// Only the file that the next start uses is verified. The other one would be an error.
+    @Test(arguments: [false, true]) func aReceivedDatabaseIsVerifiedIfItIsNewer(isNewer: Bool) throws {
+        let file = "member/snap/\(SnapshotName.database(index: LogIndex(1)))"
+        disk.place(isNewer ? try #require(disk.contents(of: RestoredDirectory.databasePath)) : [1], at: "/data/\(file)")
+        if isNewer { try directory.changeDatabase { $0.delete(.meta, key: MetaKey.consistentIndex) } }
+        let expected = Finding(
+            .warning, file, "the file was received from the leader and has not replaced the database",
+            recovery: isNewer ? "the next start uses it" : "the next start removes it")
+        #expect(try directory.findings() == [expected])
+    }
+
+    // MARK: Members
+
+    private let other = ClusterMember(bootstrapName: [1], peerURLs: [Bytes(text: "http://b:2380")], clusterToken: [])
+
+    /// The ID of the member according to the log.
+    private var own: MemberID {
+        get throws {
+            MemberID(try WALReader.read(disk: disk, directory: RestoredDirectory.logDirectory).metadata.nodeID)
+        }
+    }
+
+    @Test(arguments: [(true, "was removed from the cluster"), (false, "of the log is not a member of the cluster")])
+    func aMemberOutsideTheClusterIsAWarning(isRemoved: Bool, problem: String) throws {
+        let own = try own
+        let image = MembershipImage(members: [other], removed: isRemoved ? [own] : [])
+        try directory.changeDatabase { try Cluster(store: $0).replace(by: image) }
+        let expected = Finding(.warning, database, "member \(own) \(problem)", recovery: "all data")
+        #expect(try directory.findings() == [expected])
+    }
+
+    /// etcd 3.4 writes the configuration only to the `.snap` file.
+    @Test(arguments: [true, false]) func anotherConfigurationIsAWarning(isInLog: Bool) throws {
+        var record = WALSnapshot()
+        (record.index, record.term) = (1, 1)
+        if !isInLog { try directory.changeLog { try $0.saveSnapshot(record) } }
+        var state = ConfState()
+        state.voters = [other.id.rawValue]
+        try directory.changeDatabase { store in
+            let cluster = try Cluster(store: store)
+            cluster.replace(by: MembershipImage(members: cluster.members, confState: state))
+        }
+        let problem = "the Raft configuration (voters \(other.id)) differs from that in the log (voters \(try own))"
+        let expected = Finding(
+            .warning, database, problem,
+            recovery: "the next start uses the log; this is normal after a restore from a snapshot")
+        #expect(try directory.findings() == [expected])
+    }
+
+    // MARK: Log and snapshots
+
+    @Test func aGapBetweenEntriesIsAnError() throws {
+        let end = try WALReader.read(disk: disk, directory: RestoredDirectory.logDirectory).end
+        try directory.appendEntries(3...3)
+        let expected = Finding(
+            .error, "member/wal/\(end.segment)", at: "byte \(end.offset)", "entry 3 of term 1 instead of entry 2",
+            recovery: "the entries before this position, and the database")
+        #expect(try directory.findings() == [expected])
+    }
+
+    @Test func aSnapFileWithAnotherNameIsAWarning() throws {
+        let file = "member/snap/\(SnapshotName(term: Term(1), index: LogIndex(5)))"
+        disk.place(try #require(disk.contents(of: "/data/member/snap/\(directory.snapshotName)")), at: "/data/\(file)")
+        let findings = try directory.findings()
+        #expect(findings.map(\.problem) == ["the file contains the snapshot at entry 1, term 1"])
+        #expect(findings.first?.file == file && findings.first?.severity == .warning)
+    }
+
+    @Test func keysOfTheV2APIAreAnError() throws {
+        var snapshot = try directory.snapshots.load(directory.snapshotName)
+        snapshot.data = Bytes(text: #"{"Root":{"Children":{"1":{"Children":{"key":{"Value":"v"}}}}}}"#)
+        try directory.snapshots.save(snapshot)
+        let expected = Finding(
+            .error, "member/snap/\(directory.snapshotName)", "the snapshot contains keys of the v2 API",
+            recovery: "etcd 3.5 or earlier can read them; Martlet does not start with them")
+        #expect(try directory.findings() == [expected])
+    }
+
+    @Test func anUnreadableSnapDirectoryIsAnError() throws {
+        let path = directory.snapshots.path
+        disk.beforeOperation = { [unowned disk] _, _ in disk.inject(.fail(.inputOutput), atNext: .list, under: path) }
+        let problem = "snapshot: \(DiskError(.inputOutput, operation: "list", path: path))"
+        let expected = Finding(.error, "member/snap", problem, recovery: "the log and the database")
+        #expect(try directory.findings() == [expected])
+    }
+}
