@@ -127,6 +127,13 @@ import Testing
         #expect(try rejection(leaf: names, root: [Extension.constraint(host("a.etcd"), isExcluded: true)]) != nil)
     }
 
+    @Test func aForbiddenNameIsReported() throws {
+        let found = try rejection(leaf: [Extension.names(host("other"))], root: [Extension.constraint(host("etcd"))])
+        let text =
+            #"x509: a root or intermediate certificate is not authorized to sign for this name: DNS name "other""#
+        #expect(found?.description == text)
+    }
+
     @Test func policies() throws {
         let (first, second) = (ObjectID(bytes: [0x2A, 1]), ObjectID(bytes: [0x2A, 2]))
         let required = Extension.make(.policyConstraints, sequence(DERTag.primitive(0).encode([0])), isCritical: true)

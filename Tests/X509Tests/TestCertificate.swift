@@ -88,6 +88,8 @@ struct TestCertificate {
     var key = TestKey()
     var version: UInt8 = 3
     var serial: Bytes = [1]
+    /// The encoded unique IDs of the issuer and the subject.
+    var uniqueIDs: Bytes = []
     var validity = ["200101000000Z", "400101000000Z"]
     /// The algorithm with which this certificate's key signs.
     var algorithm = sequence(encode(.ecdsaWithSHA256))
@@ -111,7 +113,7 @@ struct TestCertificate {
         let contents = sequence(
             version == 1 ? [] : DERTag.constructed(0).encode(encode(version - 1)), DERTag.integer.encode(serial),
             issuer.algorithm, issuer.subject, sequence(validity.flatMap { DERTag.utcTime.encode($0.utf8) }), subject,
-            key.publicEncoding,
+            key.publicEncoding, uniqueIDs,
             extensions.isEmpty ? [] : DERTag.constructed(3).encode(sequence(extensions.flatMap { $0 })))
         let signature = issuer.key.sign(contents, digest: issuer.digest, usesPSS: issuer.usesPSS)
         return sequence(contents, issuer.algorithm, DERTag.bitString.encode([0] + signature))
