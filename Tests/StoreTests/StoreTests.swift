@@ -175,6 +175,49 @@ import Testing
             #expect(throws: StoreError.corrupt("consistent_index in bucket meta has 3 bytes, not 8")) {
                 try Self.open(disk)
             }
+            #expect(throws: StoreError.corrupt("consistent_index in bucket meta has 3 bytes, not 8")) {
+                try Store.openReadOnly(disk: disk, path: Self.path)
+            }
         }
+    }
+
+    @Test func aMissingFileIsNotCreatedForReading() {
+        let disk = Self.makeDisk()
+        #expect(throws: StoreError.disk(DiskError(.notFound, operation: "open", path: Self.path))) {
+            try Store.openReadOnly(disk: disk, path: Self.path)
+        }
+        #expect(disk.names(in: "/data").isEmpty)
+    }
+
+    @Test func aCorrectedTermIsCommitted() throws {
+        let disk = Self.makeDisk()
+        var store = try Self.open(disk)
+        store.recordApplied(index: LogIndex(9), term: Term(7))
+        try store.commitChanges()
+        store.close()
+        store = try Self.open(disk)
+        store.correctAppliedTerm(Term(2))
+        try store.commitChanges()
+        store.close()
+        store = try Self.open(disk)
+        #expect(store.appliedIndex == LogIndex(9) && store.appliedTerm == Term(2))
+        store.close()
+    }
+
+    @Test func aDamagedPageFailsReadsSnapshotsAndChecks() throws {
+        let disk = Self.makeDisk()
+        let store = try Self.open(disk)
+        defer { store.close() }
+        // The bucket is too large to be stored inline.
+        let value = Bytes(repeating: 7, count: 500)
+        store.put(.meta, key: MetaKey.storageVersion, value: value)
+        try store.commitChanges()
+        let image = try #require(disk.contents(of: Self.path))
+        let offset = try #require(image.indices.first { image[$0...].starts(with: value) })
+        disk.flipBit(0, at: offset, of: Self.path)
+        let error = StoreError.corrupt("page \(offset / 1024): checksum mismatch")
+        #expect(throws: error) { try store.withValue(.meta, key: MetaKey.storageVersion) { $0.byteCount } }
+        #expect(throws: error) { _ = try store.openSnapshot() }
+        #expect(throws: error) { try store.check() }
     }
 }

@@ -289,4 +289,19 @@ extension BoltFile {
         }
         #expect(failures > 20)
     }
+
+    @Test func anEvacuationKeepsItsRangeInTheNextSlice() {
+        let root = BoltMeta(
+            pageSizeByteCount: 1024, rootPage: PageID(3), rootSequence: 0, freeListPage: .notStored,
+            highWaterMark: 1000, transaction: 1)
+        var defragmentation = Defragmentation(root: root, inUsePageCount: 400)
+        var result = RelocationResult()
+        (result.blockedPageCount, result.largestBlockedPageCount) = (60, 60)
+        // Three passes and two transactions without work precede the evacuation.
+        for _ in 0..<5 { defragmentation.record(result, root: root, inUsePageCount: 400, heldPageCount: 0) }
+        #expect(defragmentation.next.work == .evacuate(nil, pageCount: 60))
+        (result.window, result.next) = (100..<160, RelocationResult.Position(bucket: Self.bucket, key: [7]))
+        defragmentation.record(result, root: root, inUsePageCount: 400, heldPageCount: 0)
+        #expect(defragmentation.next.work == .evacuate(100..<160, pageCount: 60) && defragmentation.next.key == [7])
+    }
 }
