@@ -179,4 +179,35 @@ import Testing
             guard case .corrupt(name.description, offset, _) = error else { throw error }
         }
     }
+
+    @Test func aDecreasingTermIsDetected() throws {
+        let disk = makeDisk()
+        let writer = try makeLog(disk)
+        try writer.append(state: hardState(term: 2), entries: [entry(1, term: 2)])
+        let (segment, offset) = (writer.lastSegment.description, writer.offset)
+        try writer.append(state: nil, entries: [entry(2, term: 1)])
+        writer.close()
+        let problem = "entry 2 of term 1 after an entry of term 2"
+        #expect(throws: WALError.corrupt(segment: segment, offset: offset, problem: problem)) {
+            try WALReader.read(disk: disk, directory: directory)
+        }
+    }
+
+    @Test func aSegmentThatShrinksDuringAReadIsAnError() throws {
+        let disk = try makeSample().disk
+        let path = try segmentPaths(disk)[0]
+        let file = try disk.open(path, .readWrite)
+        var reader = try SegmentReader(name: "first", file: file, isLast: false, continuing: nil)
+        try file.truncate(byteCount: 4)
+        #expect(throws: WALError.disk(DiskError(.inputOutput, operation: "read", path: path))) { _ = try reader.next() }
+    }
+
+    @Test func aDirectoryWithoutSegmentsHasNoMetadataAndCannotBeRepaired() throws {
+        let disk = makeDisk()
+        disk.placeDirectory(directory)
+        #expect(try WALReader.metadata(disk: disk, directory: directory) == nil)
+        #expect(throws: WALError.notFound(directory: directory, index: 0)) {
+            try WALRepair.repair(disk: disk, directory: directory)
+        }
+    }
 }

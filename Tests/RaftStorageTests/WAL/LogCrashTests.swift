@@ -223,4 +223,12 @@ private func recovered(_ disk: SimulatedDisk, _ candidates: [LogModel], snapshot
         }
         #expect(segmentCounts == [1, 2])
     }
+
+    @Test func theNewParentsOfALogAreDurable() throws {
+        let disk = SimulatedDisk()
+        try makeLog(disk).close()
+        var entropy = SeededEntropy(seed: 1)
+        let clone = disk.crashClone(.loseAllUnsynced, entropy: &entropy)
+        #expect(try WALReader.read(disk: clone, directory: directory).metadata == sampleMetadata)
+    }
 }
