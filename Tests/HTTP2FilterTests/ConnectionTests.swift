@@ -147,4 +147,13 @@ import Testing
         harness.filter.tick(now: 7220 * second)
         #expect(harness.filter.isClosed == !responds)
     }
+
+    @Test func onlyCompleteFramesAreCounted() {
+        let bytes = Frame.ping.bytes + Frame.acknowledgement.bytes + Frame.data(1, [1, 2]).bytes
+        for count in 0...bytes.count {
+            let prefix = Bytes(bytes.prefix(count))
+            let completeCount = FrameHeader.completeByteCount(of: prefix.span)
+            #expect(completeCount == [0, 17, 26, 37].last { $0 <= count })
+        }
+    }
 }

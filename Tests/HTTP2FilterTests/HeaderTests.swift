@@ -126,6 +126,14 @@ import Testing
         #expect(harness.takeOutput() == [.goAway(0, .compressionError)])
     }
 
+    /// The first number lacks its continuation, and the second has too many bytes.
+    @Test(arguments: [[0xff], [0xff, 0x80, 0x80, 0x80, 0x80, 0x80, 0]] as [Bytes])
+    func malformedNumberAfterALongStringIsAnError(number: Bytes) {
+        let harness = Harness()
+        harness.send(block: block([("other", String(repeating: "v", count: 70_000))]) + number, stream: 1)
+        #expect(harness.takeOutput() == [.goAway(0, .compressionError)])
+    }
+
     @Test func plainRequestWithLargeFieldsIsRejected() throws {
         let harness = Harness { $0.maxPlainHeaderByteCount = 1000 }
         harness.send(.headers(1, plainRequest([("a", String(repeating: "v", count: 1000))])))
