@@ -1,5 +1,6 @@
 import EtcdMessages
 import Primitives
+import SimulatedPlatform
 import Store
 import Testing
 
@@ -117,5 +118,18 @@ import Testing
         #expect(before == crc32c(bytes))
         bench.store.put(.lease, key: [1], value: [2])
         #expect(try hash() != before)
+    }
+
+    @Test func aDamagedPageFailsTheHashOfTheBackend() throws {
+        let bench = try Bench()
+        let value = String(repeating: "v", count: 2000)
+        try bench.put("a", value)
+        try bench.commit()
+        let (image, bytes) = (try #require(bench.disk.contents(of: "/data/db")), Bytes(text: value))
+        let offset = try #require(image.indices.first { image[$0...].starts(with: bytes) })
+        bench.disk.flipBit(0, at: offset, of: "/data/db")
+        let job = bench.mvcc.beginHash()
+        defer { bench.mvcc.release(job) }
+        #expect(throws: MVCCError.store(.corrupt("page \(offset / 4096): checksum mismatch"))) { try job.run() }
     }
 }

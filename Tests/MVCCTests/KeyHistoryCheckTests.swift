@@ -74,4 +74,26 @@ import Testing
             #expect(check.keyCount == 200 && check.problems.count == 4)
         }
     }
+
+    @Test func missingRecordsOfATransactionAreFound() {
+        let check = check([
+            Record("a", 2, created: 2, version: 1), Record("b", 2, sub: 2, created: 2, version: 1),
+            Record("c", 3, sub: 1, created: 3, version: 1),
+        ])
+        let expected = [
+            "the records since revision \(Revision(main: 2, sub: 0)) are missing",
+            "the earlier records of this revision are missing",
+        ]
+        #expect(check.problems.map(\.text) == expected)
+        #expect(check.problems.map(\.revision) == [Revision(main: 2, sub: 2), Revision(main: 3, sub: 1)])
+    }
+
+    @Test func anUnreadableRecordIsFound() {
+        var check = KeyHistoryCheck(compactedRevision: 0)
+        let bytes: Bytes = [1]
+        check.add(key: bytes.span.bytes, value: bytes.span.bytes)
+        _ = check.finishPass { _ in true }
+        #expect(check.problems.map(\.text) == ["corrupt store: a key in bucket key is not a revision"])
+        #expect(check.recordCount == 0)
+    }
 }

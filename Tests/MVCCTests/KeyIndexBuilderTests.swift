@@ -72,4 +72,9 @@ import Testing
     @Test func longKeysResultInSmallNodes() {
         for count in 1..<24 { compare((0..<count).map { KeyIndexTests.longKey($0 * 7 % count) }) }
     }
+
+    /// Each branch is full with two children, so an odd number of nodes leaves one for the previous branch.
+    @Test(arguments: [3, 4, 7] as [UInt8]) func separatorsMayExceedTheCapacityOfANode(count: UInt8) {
+        compare((0..<count).map { Bytes(repeating: 1, count: IndexNode.capacityByteCount) + [$0] })
+    }
 }

@@ -1,5 +1,6 @@
 import EtcdMessages
 import Primitives
+import Store
 import Testing
 
 @testable import MVCC
@@ -205,5 +206,18 @@ extension RangeResponse {
             $0.maxCreateRevision = .max
         }
         #expect(extremes.keys.count == 3)
+    }
+
+    @Test func aMalformedRecordIsAnErrorOfTheStore() throws {
+        let bench = try Bench()
+        for _ in 0..<2 { try bench.put("a") }
+        let revision = Revision(main: 2, sub: 0)
+        bench.store.put(.key, key: revision.bucketKey(), value: [0xff])
+        let error = MVCCError.store(.corrupt("the record of revision \(revision) is not a KeyValue"))
+        #expect(throws: error) { try bench.range(at: 2) { $0.keysOnly = true } }
+        #expect(throws: error) { try bench.range(at: 2) { $0.minCreateRevision = 1 } }
+        #expect(throws: MVCCError.store(.corrupt("a record is not a KeyValue"))) {
+            try bench.range(at: 2) { ($0.sortTarget, $0.sortOrder, $0.keysOnly) = (.value, .descend, true) }
+        }
     }
 }

@@ -19,13 +19,13 @@ final class FakeLeases: LeaseAttachments {
 
 /// A key-value store in memory.
 final class Bench {
+    let disk = SimulatedDisk(seed: 1)
     let store: Store
     let settings: MVCCSettings
     private(set) var mvcc: MVCCStore
     let leases = FakeLeases()
 
     init(settings: MVCCSettings = MVCCSettings()) throws {
-        let disk = SimulatedDisk(seed: 1)
         disk.placeDirectory("/data")
         store = try Store.open(disk: disk, path: "/data/db")
         self.settings = settings

@@ -150,6 +150,9 @@ extension Compare {
             [.delete("\0", to: "\0"), .txn([], [.txn([], [.put("b", keep)])])],
         ]
         for operations in rejected {
+            #expect(throws: MVCCError.etcd(.keyNotFound)) {
+                try bench.mvcc.checkBeforeProposal(TxnRequest([], operations), leases: bench.leases)
+            }
             #expect(throws: MVCCError.etcd(.keyNotFound)) { try bench.txn(TxnRequest([], operations)) }
         }
         #expect(bench.mvcc.currentRevision == 3)
@@ -160,7 +163,10 @@ extension Compare {
             [.delete("b", to: "\0"), .put("a", keep)],
             [.put("a", keep), .delete("a", to: "\0")],
         ]
-        for operations in fine { _ = try bench.txn(TxnRequest([], operations)) }
+        for operations in fine {
+            try bench.mvcc.checkBeforeProposal(TxnRequest([], operations), leases: bench.leases)
+            _ = try bench.txn(TxnRequest([], operations))
+        }
         #expect(try bench.range().keys == [])
     }
 
