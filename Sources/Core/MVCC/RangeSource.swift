@@ -124,9 +124,9 @@ extension RangeSource {
                 let change = KeyChange(candidate.revision, isTombstone: false, hasLease: false)
                 try append(change, to: &cursor, &budget)
             } else {
-                if !(unsafe cursor.append(candidate.record.span.bytes, keepsLease: settings.keysOnlyIncludesLease)) {
-                    throw .store(.corrupt("a record is not a KeyValue"))
-                }
+                let keepsLease = settings.keysOnlyIncludesLease
+                let isValid = unsafe cursor.append(candidate.record.span.bytes, keepsLease: keepsLease)
+                assertAlways(isValid, "the record of a candidate has been parsed")
             }
         }
         cursor.candidates = SortedRuns()
