@@ -351,4 +351,30 @@ import Testing
         }
         #expect(deletion.rejection == nil && fixture.revision == 3)
     }
+
+    @Test func aMalformedRecordOfALeasedKeyPreventsTheStart() throws {
+        try fixture.grantLease(1)
+        try fixture.put("a", lease: 1)
+        let revision = Revision(main: 2, sub: 0)
+        fixture.store.put(.key, key: revision.bucketKey(), value: [0xff])
+        #expect(throws: ApplyError.store(.corrupt("the record of revision \(revision) is not a KeyValue"))) {
+            try Applier.open(store: fixture.store, mvcc: fixture.applier.mvcc, settings: fixture.settings)
+        }
+    }
+
+    @Test func onlyASingleChangeInRaftsNewerFormIsAMembershipChange() {
+        func change(_ data: Bytes) -> ConfChange? {
+            var entry = RaftEntry()
+            (entry.type, entry.data) = (.confChangeV2, data)
+            return ConfChange(entry)
+        }
+        var single = ConfChangeSingle()
+        (single.type, single.nodeID) = (.removeNode, 7)
+        var changes = ConfChangeV2()
+        (changes.changes, changes.context) = ([single], [1])
+        let converted = change(changes.encoded())
+        #expect(converted?.type == .removeNode && converted?.nodeID == 7 && converted?.context == [1])
+        changes.changes.append(single)
+        #expect(change(changes.encoded()) == nil && change([0xff]) == nil)
+    }
 }
