@@ -75,4 +75,13 @@ import Testing
             #expect(BackupManifest(damaged) == nil)
         }
     }
+
+    @Test func aChangedFileIsFound() throws {
+        #expect(try append(6...6))
+        let series = try #require(BackupSeries.all(in: "/backups", disk).first)
+        let path = "\(series.path)/\(series.manifests[1].fileName)"
+        disk.flipBit(0, at: 9, of: path)
+        let error = #expect(throws: BackupError.self) { try series.entries(of: series.manifests[1]) }
+        #expect(error?.description == "\(path) does not match its checksum")
+    }
 }
