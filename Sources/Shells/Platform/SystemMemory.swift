@@ -3,14 +3,26 @@ internal import Glibc
 
 /// The memory that this process can use.
 package enum SystemMemory {
-    /// Files with the memory limit of a container, for versions 2 and 1 of control groups.
-    private static let limitFiles = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"]
-
-    /// Returns the size of the machine's memory or the container's limit in bytes, whichever is less.
+    /// Returns the size of the machine's memory or the limit of the container or service in bytes, whichever is less.
     package static func byteCount() -> Int {
         let physical = sysconf(Int32(_SC_PHYS_PAGES)) * sysconf(Int32(_SC_PAGESIZE))
-        let limits = limitFiles.compactMap { limit(in: (try? TextFile.read($0)) ?? "") }
-        return limits.reduce(physical, min)
+        let files = limitFiles(ofGroups: (try? TextFile.read("/proc/self/cgroup")) ?? "")
+        return files.compactMap { limit(in: (try? TextFile.read($0)) ?? "") }.reduce(physical, min)
+    }
+
+    /// Returns the files that can limit the memory of a process: those of its control group and of all groups above it,
+    /// for versions 2 and 1.
+    ///
+    /// - Parameter groups: Its `/proc/self/cgroup`, with lines such as `0::/system.slice/etcd.service` (cgroups(7)).
+    static func limitFiles(ofGroups groups: String) -> [String] {
+        let lines = groups.split(separator: "\n").map {
+            $0.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
+        }
+        return [("", "/sys/fs/cgroup", "memory.max"), ("memory", "/sys/fs/cgroup/memory", "memory.limit_in_bytes")]
+            .flatMap { controller, root, file in
+                let names = lines.first { $0.count == 3 && $0[1] == controller }?[2].split(separator: "/") ?? []
+                return (0...names.count).map { ([root[...]] + names[..<$0] + [file[...]]).joined(separator: "/") }
+            }
     }
 
     /// Reads a limit; nil if there is none (`max`).
