@@ -253,13 +253,13 @@ def test_short_puts_of_stored_values_wait_for_the_backend():
         assert wait_until(lambda: not client.rejection("KV/Put", key=b"mark"), 60)
 
 
-def test_a_transaction_cannot_rewrite_more_than_the_budget():
+def test_a_transaction_cannot_rewrite_more_than_an_eighth_of_the_memory():
     with filled(MB, WITH_LITTLE_MEMORY) as (_, client, _):
-        for number in range(8, 120):
+        for number in range(8, 80):
             client.call("KV/Put", key=b"k%06d" % number, value=bytes(1_400_000))
-        puts = [{"request_put": {"key": b"k%06d" % number, "ignore_value": True}} for number in range(120)]
+        puts = [{"request_put": {"key": b"k%06d" % number, "ignore_value": True}} for number in range(80)]
         assert "etcdserver: request is too large" in client.rejection("KV/Txn", success=puts)
-        assert len(client.call("KV/Txn", success=puts[:60], failure=puts[60:], timeout=60)["responses"]) == 60
+        assert len(client.call("KV/Txn", success=puts[:40], failure=puts[40:], timeout=60)["responses"]) == 40
 
 
 def test_a_short_range_stream_does_not_fail_because_of_the_budget():

@@ -97,6 +97,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case nodeApplyPaused
     /// A start committed the backend between two entries, for the same reason.
     case nodeReplayCommitted
+    /// A member ignored entries from another member, because too many entries waited for its backend.
+    case nodeEntriesDropped
     /// A proposal was rejected, because the pending proposals used too much memory.
     case nodeProposalPoolFull
     /// Two members were sent the same snapshot.

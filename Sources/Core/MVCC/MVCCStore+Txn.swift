@@ -1,5 +1,5 @@
 package import EtcdMessages
-internal import Primitives
+package import Primitives
 
 /// Transactions (etcd v3.6 `server/etcdserver/txn/txn.go`). Execution has three phases:
 ///
@@ -77,19 +77,8 @@ extension MVCCStore {
         return byteCount
     }
 
-    /// Returns the bytes of the stored records that a transaction writes again with `ignore_value`, in its larger
-    /// branch.
-    package func rewrittenByteCount(of request: TxnRequest) -> Int {
-        func add(_ total: Int, _ operation: RequestOp) -> Int {
-            switch operation.request {
-            case .put(let put) where put.ignoreValue:
-                total + (index.find(put.key)?.live(at: currentRevision)?.byteCount ?? 0)
-            case .txn(let nested): total + rewrittenByteCount(of: nested)
-            default: total
-            }
-        }
-        return max(request.success.reduce(0, add), request.failure.reduce(0, add))
-    }
+    /// Returns the length in bytes of a key's current record; 0 if it has none.
+    package func recordByteCount(of key: Bytes) -> Int { index.find(key)?.live(at: currentRevision)?.byteCount ?? 0 }
 
     // MARK: Compares
 
@@ -287,6 +276,20 @@ extension TxnRequest {
             }
         }
         return success.contains(where: lists) || failure.contains(where: lists)
+    }
+
+    /// Returns the bytes of the stored records that the larger branch writes again with `ignore_value`.
+    ///
+    /// - Parameter recordByteCount: Returns the length of a key's record.
+    package func rewrittenByteCount(_ recordByteCount: (Bytes) -> Int) -> Int {
+        func add(_ total: Int, _ operation: RequestOp) -> Int {
+            switch operation.request {
+            case .put(let put) where put.ignoreValue: total + recordByteCount(put.key)
+            case .txn(let nested): total + nested.rewrittenByteCount(recordByteCount)
+            default: total
+            }
+        }
+        return max(success.reduce(0, add), failure.reduce(0, add))
     }
 }
 

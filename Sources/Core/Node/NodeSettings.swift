@@ -53,7 +53,7 @@ package struct NodeSettings: Sendable {
     package var commitChangeCount = 10_000
     /// Number of bytes of changes that triggers a commit of the backend at once.
     package var commitByteCount = 64 << 20
-    /// Number of full frozen tables that may wait for the backend commit before proposals are rejected.
+    /// Number of full frozen tables that may wait for the backend commit.
     package var maxFrozenTableCount = 8
     /// Total size in bytes of the pending puts, deletions and transactions, above which large writes are rejected.
     package var maxPendingWriteByteCount = 128 << 20
@@ -138,12 +138,19 @@ package struct NodeSettings: Sendable {
         self.dataDirectory = dataDirectory
     }
 
+    /// Reduces the limits for a machine or a container with this much memory.
+    package mutating func limit(toMemoryByteCount byteCount: Int) {
+        responses = ResponseSettings(memoryByteCount: byteCount)
+        commitByteCount = min(commitByteCount, byteCount / 32)
+        catchUpByteCount = min(catchUpByteCount, byteCount / 16)
+        transferCatchUpByteCount = min(transferCatchUpByteCount, byteCount / 4)
+    }
+
     /// Size in bytes of the uncommitted changes above which committed entries wait. etcd needs no such limit, because
     /// its writers wait for the commit.
     ///
-    /// Proposals are rejected at half of this size. That does not suffice: a follower cannot reject entries, and a put
-    /// of five bytes with `ignore_value` can write a megabyte.
-    var maxUncommittedByteCount: Int { 2 * maxFrozenTableCount * commitByteCount }
+    /// Rejecting proposals would not suffice: a put of five bytes with `ignore_value` can write a megabyte.
+    var maxUncommittedByteCount: Int { maxFrozenTableCount * commitByteCount }
 
     /// `--election-timeout` in ticks.
     var electionTickCount: Int {

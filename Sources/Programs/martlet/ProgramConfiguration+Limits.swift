@@ -126,8 +126,7 @@ extension ProgramConfiguration {
         server.services.maxTxnOperationCount = Int(clamping: flags.unsigned("max-txn-ops"))
         readRequestSize(flags)
         server.servesGateway = flags.boolean("enable-grpc-gateway")
-        server.node.responses = ResponseSettings(memoryByteCount: SystemMemory.byteCount())
-        server.node.commitByteCount = min(server.node.commitByteCount, SystemMemory.byteCount() / 64)
+        server.node.limit(toMemoryByteCount: SystemMemory.byteCount())
         server.grpc.maxRequestByteCount = SystemMemory.byteCount() / 4
         server.acceptor.maxHandshakeByteCount = min(server.acceptor.maxHandshakeByteCount, SystemMemory.byteCount() / 8)
         server.grpc.http2.maxConcurrentStreams = UInt32(clamping: flags.unsigned("max-concurrent-streams"))

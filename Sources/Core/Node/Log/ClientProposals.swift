@@ -39,13 +39,13 @@ package final class ClientProposals {
             return state.reject(token, error)
         }
         guard !hasTooLargeResponse(operation, sender, token) else { return state.reject(token, .responseTooLarge) }
-        guard !hasTooLargeChanges(operation, sender) else { return state.reject(token, .requestTooLarge) }
         // The error about the size takes precedence.
         guard proposal.payload.count <= state.settings.maxRequestByteCount,
             rejection(of: operation, proposal, sender) != nil
+                || hasTooLargeChanges(operation, recordByteCount: { _ in state.settings.maxRequestByteCount })
         else { return proposals.propose(proposal, from: sender, token) }
         guard waitingByteCount < Self.maxWaitingByteCount else { return state.reject(token, .tooManyRequests) }
-        // This member may be behind: another one may have disarmed the alarm or granted the permission.
+        // This member may be behind: another one may have disarmed the alarm, granted the permission or changed keys.
         let byteCount = proposal.payload.count + PendingProposals.overheadByteCount
         waitingByteCount += byteCount
         reads.afterCommittedEntries(deadline: state.requestDeadline) { [unowned self] result in
@@ -73,12 +73,13 @@ package final class ClientProposals {
         return byteCount > state.responses.maxRecordByteCount(for: token) && isPermitted(operation, sender)
     }
 
-    /// Returns true if a permitted transaction would write more than the budget for responses allows it to read. An
-    /// entry is applied at once, so it would exhaust the memory of every member, and again at every start.
-    private func hasTooLargeChanges(_ operation: RaftOperation, _ sender: Sender) -> Bool {
+    /// Returns true if a transaction would write more than half of the budget for responses. An entry is applied at
+    /// once, so it would exhaust the memory of every member, and again at every start.
+    private func hasTooLargeChanges(_ operation: RaftOperation, recordByteCount: (Bytes) -> Int) -> Bool {
         guard case .txn(let request) = operation else { return false }
-        return state.mvcc.rewrittenByteCount(of: request) > state.settings.responses.maxByteCount
-            && isPermitted(operation, sender)
+        // The lengths are limited, so that their sum cannot overflow with any `--max-request-bytes`.
+        return request.rewrittenByteCount { min(recordByteCount($0), Int(Int32.max)) }
+            > state.settings.responses.maxByteCount / 2
     }
 
     private func isPermitted(_ operation: RaftOperation, _ sender: Sender) -> Bool {
@@ -92,7 +93,8 @@ package final class ClientProposals {
             if proposal.payload.count > Self.maxUncheckedByteCount || proposals.pendingCount > Self.maxUncheckedCount {
                 try state.check(.operation(operation), sender)
             }
-            return nil
+            let isTooLarge = hasTooLargeChanges(operation, recordByteCount: state.mvcc.recordByteCount)
+            return isTooLarge && isPermitted(operation, sender) ? .requestTooLarge : nil
         } catch {
             return error
         }

@@ -79,6 +79,13 @@ struct LogPipeline {
         return []
     }
 
+    /// Makes a new commit index start a batch.
+    ///
+    /// - Parameter mark: The mark of the last added round.
+    mutating func syncCommitIndex(_ mark: SyncMark) {
+        if hardState != nil { self.mark = mark }
+    }
+
     private mutating func append(_ new: [RaftEntry]) {
         if entries.isEmpty {
             entries = new

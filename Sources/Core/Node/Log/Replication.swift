@@ -62,6 +62,10 @@ final class Replication: Component {
         guard clock.isRunning, message.to == state.memberID.rawValue, message.type != .snap,
             !state.applier.cluster.isRemoved(MemberID(message.from)), !installer.intercept(message)
         else { return }
+        // Raft tolerates lost messages. The leader sends entries again, and a forwarded proposal times out.
+        if !message.entries.isEmpty, message.type == .app || message.type == .prop, backend.isLogFull {
+            return reached(.nodeEntriesDropped)
+        }
         state.raft.step(message)
     }
 
@@ -104,6 +108,8 @@ final class Replication: Component {
         let messages = state.log.add(round, round.snapshot.map { installer.installation(of: $0) })
         if !messages.isEmpty { sendSynced(messages) }
         apply(round.committedEntries)
+        // The store does not show that the waiting entries are committed, and `--force-new-cluster` must keep them.
+        if backend.isFull { state.log.syncCommitIndex(round.mark) }
         guard !state.isStopped else { return }
         reads.receive(round.readStates)
         peerSnapshots.request(for: round.snapshotRequests)

@@ -197,6 +197,7 @@ package struct ClusterSettings: Equatable, Sendable {
         settings.persistsLeaseCheckpoints = leaseCheckpointNanoseconds > 0
         if leaseCheckpointNanoseconds > 0 { settings.leaseCheckpointIntervalNanoseconds = leaseCheckpointNanoseconds }
         settings.commitByteCount = commitByteCount
+        settings.maxPendingWriteByteCount = min(settings.maxPendingWriteByteCount, 8 * commitByteCount)
         settings.quotaByteCount = Int64(quotaByteCount)
         if spaceRetention > 0 {
             settings.space.retainedRevisionCount = Int64(spaceRetention)
