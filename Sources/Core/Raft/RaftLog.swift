@@ -36,7 +36,7 @@ package struct RaftLog {
     /// The last committed entry returned for application. Invariant: `applied <= released <= committed`.
     private(set) var releasedIndex: LogIndex
     /// Whether committed entries wait in the log, because the store cannot take them.
-    var isApplyPaused = false
+    package internal(set) var isApplyPaused = false
     /// The last applied entry. Less than `compactedIndex` only while a snapshot is being installed. Invariant: never
     /// decreases.
     package private(set) var appliedIndex: LogIndex
