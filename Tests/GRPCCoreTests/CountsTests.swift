@@ -19,6 +19,21 @@ import Testing
         counts.methods[method.rawValue]
     }
 
+    /// A busy client cancels its call long after the deadline.
+    @Test(arguments: [(TestMethod.stream, StatusCode.canceled), (.hold, .deadlineExceeded)])
+    func aCallThatTheServerEndsAtItsDeadline(called: TestMethod, status: StatusCode) throws {
+        try withServer { server, _ in
+            let connection = RawConnection(port: server.port)
+            connection.write(
+                Frames.preface + Frames.settings
+                    + Frames.headers(path: called.path, stream: 1, fields: [("grpc-timeout", "200m")])
+                    + Frames.frame(type: 0, flags: 1, stream: 1, [0, 0, 0, 0, 0]))
+            #expect(withExtendedLifetime(connection) { server.wait { $0.ended.count == 1 } })
+            let ended = method(called, counts(server)).endedCountsByStatus
+            #expect(ended[Int(status.rawValue)] == 1 && ended.reduce(0, +) == 1)
+        }
+    }
+
     @Test func unaryCallsByTheirStatus() throws {
         try withServer { server, client in
             _ = client.call(TestMethod.echo.path, message: [1, 2, 3])

@@ -197,6 +197,10 @@ extension GRPCServer {
             deadlines.removeMin()
             guard let slot = openSlot(first.call) else { continue }
             if isHandlers(slot: slot) { handler.callEnded(first.call) }
+            // A deadline is an ordinary end of a watch, and etcd's alert rules treat `DeadlineExceeded` as a failure.
+            if registered[slots[slot].registration].kind == .bidirectional {
+                countEnd(slot: slot, status: StatusCode.canceled.rawValue)
+            }
             fail(first.call, EtcdError(.deadlineExceeded, "context deadline exceeded"))
             count += 1
             if isTurnOver { break }
