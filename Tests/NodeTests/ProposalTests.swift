@@ -1,4 +1,3 @@
-import Auth
 import EtcdMessages
 import MVCC
 import Node
@@ -108,86 +107,6 @@ import Testing
         let later = member.put("later")
         member.settle()
         #expect(try #require(member.reply(to: later)).get().revision > 1)
-    }
-
-    @Test func uncommittedChangesAreLimitedInBytes() throws {
-        let member = try TestMember.ready(settings: smallBackend)
-        var rejected: RequestToken?
-        for number in 1...100 where rejected == nil {
-            let token = member.put("key", Bytes(repeating: UInt8(number), count: 1000))
-            if !member.logJobs.isEmpty { member.runLog() }
-            if case .failure? = member.reply(to: token) { rejected = token }
-            // Proposals that have timed out stay in the log.
-            member.advance(milliseconds: 1000)
-        }
-        #expect(member.reply(to: try #require(rejected)) == .failure(.tooManyRequests))
-        #expect((25..<35).contains(member.node.mvcc.currentRevision) && member.node.raft.log.byteCount < 32_000)
-        member.settle()
-        let later = member.put("later")
-        member.settle()
-        #expect(try #require(member.reply(to: later)).get().revision > 1)
-    }
-
-    /// Settings with which the uncommitted changes may use 30,000 bytes, and the log as much while it waits for them.
-    private var smallBackend: NodeSettings {
-        var settings = TestMember.settings
-        (settings.commitByteCount, settings.maxFrozenTableCount) = (10_000, 3)
-        (settings.catchUpByteCount, settings.maxPendingWriteByteCount) = (0, 30_000)
-        return settings
-    }
-
-    /// Logs 100 short puts, each of which writes 10,000 bytes.
-    private func rewriteValue(_ member: TestMember) -> [RequestToken] {
-        member.put("key", Bytes(repeating: 1, count: 10_000))
-        member.commit()
-        var request = PutRequest()
-        (request.key, request.ignoreValue) = (Bytes(text: "key"), true)
-        let tokens = (0..<100).map { _ in member.propose(Proposal(.put, request)) }
-        while !member.logJobs.isEmpty { member.runLog() }
-        return tokens
-    }
-
-    @Test func committedEntriesWaitForAFullBackend() throws {
-        let member = try TestMember.ready(settings: smallBackend)
-        let tokens = rewriteValue(member)
-        #expect(member.node.store.pendingByteCount + member.node.store.frozenByteCount < 45_000)
-        #expect(try TestMember.hardState(on: member.crashed()).commit == member.node.raft.log.lastIndex.rawValue)
-        let last = member.put("waits, too")
-        member.settle()
-        #expect(try (tokens + [last]).map { try member.reply(to: $0)?.get().revision } == Array(3...103))
-    }
-
-    @Test func aFollowerWithAFullBackendLimitsItsLogAndCatchesUpLater() throws {
-        var settings = TestCluster.settings
-        (settings.commitByteCount, settings.maxFrozenTableCount) = (10_000, 3)
-        (settings.catchUpByteCount, settings.maxPendingWriteByteCount) = (20_000, 30_000)
-        let cluster = try TestCluster.ready(settings: settings)
-        defer { cluster.close() }
-        let (leader, follower) = (try cluster.theLeader(), try cluster.followers()[0])
-        cluster.stalledStores = [follower.node.memberID]
-        cluster.holdsSnapshots = true
-        for _ in 0..<100 {
-            let token = leader.put("key", Bytes(repeating: 1, count: 2000))
-            cluster.settle()
-            #expect(try leader.reply(to: token)?.get() != nil)
-        }
-        #expect(follower.node.raft.log.byteCount < 55_000 && follower.node.mvcc.currentRevision < 20)
-        #expect(
-            try TestMember.hardState(on: follower.crashed()).commit == follower.node.raft.log.committedIndex.rawValue)
-        (cluster.stalledStores, cluster.holdsSnapshots) = ([], false)
-        try cluster.advance(until: "the follower has caught up") { _ in follower.node.mvcc.currentRevision == 101 }
-        try cluster.expectSameKeys()
-    }
-
-    @Test func aStartCommitsBetweenEntries() throws {
-        let member = try TestMember.ready()
-        _ = rewriteValue(member)
-        // The commit index is written with the next entry.
-        member.put("next")
-        member.runLog()
-        let again = try TestMember(disk: member.crashed(), settings: smallBackend)
-        #expect(again.node.mvcc.currentRevision == 102)
-        #expect(again.node.store.pendingByteCount + again.node.store.frozenByteCount < 45_000)
     }
 
     /// A hash freezes the current memory table, even a small one. This must not cause rejections.
@@ -344,26 +263,5 @@ import Testing
         let member = try TestMember.ready()
         let ids = (1...1000).map { _ in member.node.leases.nextID() }
         #expect(Set(ids).count == 1000 && ids.allSatisfy { $0.rawValue > 0 })
-    }
-
-    @Test func aFollowerCatchesUpBeforeItChecksTheChangesOfATransaction() throws {
-        var settings = TestCluster.settings
-        settings.responses.maxByteCount = 20_000
-        let cluster = try TestCluster.ready(settings: settings)
-        defer { cluster.close() }
-        let (leader, follower) = (try cluster.theLeader(), try cluster.followers()[0])
-        cluster.isolate(follower)
-        leader.put("key", Bytes(repeating: 1, count: 11_000))
-        cluster.settle()
-        cluster.heal()
-        var (put, operation, txn) = (PutRequest(), RequestOp(), TxnRequest())
-        (put.key, put.ignoreValue) = (Bytes(text: "key"), true)
-        operation.request = .put(put)
-        txn.success = [operation]
-        let token = follower.token()
-        #expect(follower.node.mvcc.currentRevision == 1)
-        follower.node.clientProposals.propose(.txn(txn), as: Proposal(.txn, txn), from: .anonymous, token)
-        try cluster.advance(until: "the transaction has a response") { _ in follower.hasResponse(token) }
-        #expect(follower.reply(to: token) == .failure(.requestTooLarge))
     }
 }

@@ -36,6 +36,10 @@
     case earlierTermsCommitted
     /// In a joint configuration, a majority of the incoming voters is sufficient.
     case outgoingVotersIgnored
+    /// A leader appends proposals however many of its entries are not applied yet.
+    case logExceedsLimit
+    /// A follower accepts entries however many of them wait for its store.
+    case pausedFollowersGrow
 
     // MARK: The backend
 

@@ -21,6 +21,10 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case raftOldPreVoteRejected
     /// An append started before this member's committed index.
     case raftAppendBehindCommit
+    /// A proposal was rejected or dropped, because too many entries were not applied yet.
+    case raftLogFull
+    /// A follower ignored an append, because too many entries waited for its store.
+    case raftAppendIgnoredWhileFull
     /// Uncommitted entries of an earlier leader were replaced.
     case raftEntriesReplaced
     /// A candidate learned from a rejection which entries are committed.
@@ -97,8 +101,6 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case nodeApplyPaused
     /// A start committed the backend between two entries, for the same reason.
     case nodeReplayCommitted
-    /// A member ignored entries from another member, because too many entries waited for its backend.
-    case nodeEntriesDropped
     /// A proposal was rejected, because the pending proposals used too much memory.
     case nodeProposalPoolFull
     /// Two members were sent the same snapshot.

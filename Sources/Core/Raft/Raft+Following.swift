@@ -4,6 +4,11 @@ package import Primitives
 /// Followers: appends, heartbeats and snapshots from the leader (thesis, sections 3.5 and 5; etcd raft v3.6 `raft.go`).
 extension Raft {
     mutating func receiveAppend(_ append: RaftMessage) {
+        // Empty appends get no response either: each rejection would make the leader send the same entries again.
+        if log.isApplyPaused, log.unappliedByteCount >= settings.maxUnappliedByteCount {
+            reached(.raftAppendIgnoredWhileFull)
+            guard Canary.pausedFollowersGrow.isChosen else { return }
+        }
         let leader = MemberID(append.from)
         let previous = LogIndex(append.index)
         guard previous >= log.committedIndex else {

@@ -8,6 +8,7 @@ extension Raft {
     /// - Returns: The index of the entry, or nil if the proposal was forwarded to the leader. The entry is not yet
     ///   committed and may be lost.
     package mutating func propose(type: RaftEntryType, data: Bytes?) throws(ProposalError) -> LogIndex? {
+        guard hasRoom(for: type, data) else { throw .logFull }
         switch role {
         case .leader:
             guard leadTransferee == nil, departureIndex == nil else {
@@ -22,6 +23,15 @@ extension Raft {
         default:
             throw .noLeader
         }
+    }
+
+    /// Returns whether the log may grow by a proposal. A configuration change always has room: it can replace the
+    /// member that holds up the others. `mutating` to avoid a copy of the whole `Raft` value.
+    private mutating func hasRoom(for type: RaftEntryType, _ data: Bytes?) -> Bool {
+        let factor = data?.count ?? 0 > RaftSettings.smallProposalByteCount ? 1 : 2
+        if type != .normal || log.unappliedByteCount / factor < settings.maxUnappliedByteCount { return true }
+        reached(.raftLogFull)
+        return Canary.logExceedsLimit.isChosen
     }
 
     /// Whether a configuration change can be proposed now: this member leads, it has applied the previous change, and
@@ -72,7 +82,7 @@ extension Raft {
         switch role {
         case .leader:
             guard leadTransferee == nil, departureIndex == nil else { return }
-            for entry in proposals.entries {
+            for entry in proposals.entries where hasRoom(for: entry.type, entry.data) {
                 if entry.type == .normal || admitsConfigurationChange(entry.type, entry.data) {
                     _ = append(entry.type, entry.data)
                 } else {

@@ -40,6 +40,11 @@ package struct RaftLog {
     /// The last applied entry. Less than `compactedIndex` only while a snapshot is being installed. Invariant: never
     /// decreases.
     package private(set) var appliedIndex: LogIndex
+    /// Approximate memory of the entries after `appliedIndex`, in bytes. Compaction cannot free it.
+    package private(set) var unappliedByteCount = 0
+
+    /// Approximate memory of an entry in bytes, in addition to its data.
+    private static let entryOverheadByteCount = 128
 
     /// Creates a log from persisted entries, which count as synced.
     ///
@@ -66,6 +71,7 @@ package struct RaftLog {
         offeredIndex = syncedIndex
         assertAlways(compactedIndex <= appliedIndex && appliedIndex <= committedIndex, "applied entries are committed")
         assertAlways(committedIndex <= lastIndex, "committed entries are in the log")
+        unappliedByteCount = memory(after: appliedIndex, through: lastIndex)
     }
 
     package var lastTerm: Term {
@@ -152,6 +158,7 @@ package struct RaftLog {
         entry.type = type
         entry.data = data
         entries.append(entry)
+        unappliedByteCount += Self.entryOverheadByteCount + (data?.count ?? 0)
         lastIndex = LogIndex(entry.index)
         return lastIndex
     }
@@ -163,12 +170,14 @@ package struct RaftLog {
         let kept = LogIndex(first.index - 1)
         assertAlways(
             kept >= committedIndex && kept <= lastIndex, "committed entries are not replaced, and the log has no gaps")
+        unappliedByteCount -= memory(after: kept, through: lastIndex)
         entries.removeLast(Int(lastIndex.rawValue - kept.rawValue))
         if kept < offeredIndex { noteReplacement(behind: kept) }
         syncedIndex = min(syncedIndex, kept)
         offeredIndex = min(offeredIndex, kept)
         entries.append(contentsOf: new)
         lastIndex = LogIndex(kept.rawValue + UInt64(new.count))
+        unappliedByteCount += memory(after: kept, through: lastIndex)
     }
 
     /// Replaces the log with an accepted snapshot. The entry of the snapshot is committed.
@@ -177,6 +186,7 @@ package struct RaftLog {
         let kept = LogIndex(index.rawValue - 1)
         noteReplacement(behind: kept)
         entries = EntryBuffer([])
+        unappliedByteCount = 0
         lastIndex = index
         compactedIndex = index
         compactedTerm = term
@@ -251,6 +261,8 @@ package struct RaftLog {
     ///   commit index.
     package mutating func markApplied(through index: LogIndex) {
         assertAlways(index >= appliedIndex && index <= committedIndex, "only committed entries are applied, in order")
+        unappliedByteCount -= memory(after: appliedIndex, through: index)
+        assertAlways(index < lastIndex || unappliedByteCount == 0, "only entries that are not applied are counted")
         appliedIndex = index
         releasedIndex = max(releasedIndex, index)
     }
@@ -258,12 +270,19 @@ package struct RaftLog {
     /// Marks a snapshot of `index` as installed in the store. The store may already contain later entries.
     mutating func markInstalled(through index: LogIndex) {
         assertAlways(index <= committedIndex, "only committed snapshots are installed")
-        appliedIndex = max(appliedIndex, index)
-        releasedIndex = max(releasedIndex, index)
+        markApplied(through: max(appliedIndex, index))
     }
 
+    /// Returns the approximate memory in bytes of those entries after `index`, up to `last`, that the log contains.
+    private func memory(after index: LogIndex, through last: LogIndex) -> Int {
+        stride(from: max(0, offset(of: index.next)), through: offset(of: last), by: 1).reduce(0) {
+            $0 + Self.entryOverheadByteCount + entries.dataByteCount(at: $1)
+        }
+    }
+
+    /// Returns the position of an entry in `entries`; negative for a compacted entry.
     private func offset(of index: LogIndex) -> Int {
-        Int(index.rawValue - compactedIndex.rawValue) - 1
+        Int(truncatingIfNeeded: index.rawValue &- compactedIndex.rawValue) - 1
     }
 }
 
@@ -294,6 +313,8 @@ struct EntryBuffer {
     func term(at offset: Int) -> UInt64 { slots[head + offset].term }
 
     func type(at offset: Int) -> RaftEntryType { slots[head + offset].type }
+
+    func dataByteCount(at offset: Int) -> Int { slots[head + offset].data?.count ?? 0 }
 
     func slice(_ range: Range<Int>) -> ArraySlice<RaftEntry> {
         slots[(head + range.lowerBound)..<(head + range.upperBound)]

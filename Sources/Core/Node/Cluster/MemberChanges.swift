@@ -210,7 +210,7 @@ package final class MemberChanges: Component {
         } catch {
             switch error {
             case .configurationChangePending, .noLeader: return nil
-            case .transferInProgress: throw .proposalDropped
+            case .transferInProgress, .logFull: throw .proposalDropped
             }
         }
         return change.id

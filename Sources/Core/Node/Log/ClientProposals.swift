@@ -3,6 +3,7 @@ package import Auth
 package import EtcdMessages
 internal import MVCC
 internal import Primitives
+internal import Raft
 internal import Store
 
 /// Checks the requests of clients before they are proposed.
@@ -41,8 +42,7 @@ package final class ClientProposals {
         guard !hasTooLargeResponse(operation, sender, token) else { return state.reject(token, .responseTooLarge) }
         // The error about the size takes precedence.
         guard proposal.payload.count <= state.settings.maxRequestByteCount,
-            rejection(of: operation, proposal, sender) != nil
-                || hasTooLargeChanges(operation, recordByteCount: { _ in state.settings.maxRequestByteCount })
+            rejection(of: operation, proposal, sender) != nil || mayHaveTooLargeChanges(operation)
         else { return proposals.propose(proposal, from: sender, token) }
         guard waitingByteCount < Self.maxWaitingByteCount else { return state.reject(token, .tooManyRequests) }
         // This member may be behind: another one may have disarmed the alarm, granted the permission or changed keys.
@@ -73,13 +73,24 @@ package final class ClientProposals {
         return byteCount > state.responses.maxRecordByteCount(for: token) && isPermitted(operation, sender)
     }
 
-    /// Returns true if a transaction would write more than half of the budget for responses. An entry is applied at
-    /// once, so it would exhaust the memory of every member, and again at every start.
-    private func hasTooLargeChanges(_ operation: RaftOperation, recordByteCount: (Bytes) -> Int) -> Bool {
+    /// Maximum number of bytes that a transaction may rewrite with `ignore_value`. An entry is applied at once, so a
+    /// larger one would exhaust the memory of every member, and again at every start.
+    private var maxRewrittenByteCount: Int { state.settings.responses.maxByteCount / 2 }
+
+    /// Returns true if a transaction exceeds `maxRewrittenByteCount` with values of the maximum length.
+    private func mayHaveTooLargeChanges(_ operation: RaftOperation) -> Bool {
         guard case .txn(let request) = operation else { return false }
         // The lengths are limited, so that their sum cannot overflow with any `--max-request-bytes`.
-        return request.rewrittenByteCount { min(recordByteCount($0), Int(Int32.max)) }
-            > state.settings.responses.maxByteCount / 2
+        return request.rewrittenByteCount { _ in min(state.settings.maxRequestByteCount, Int(Int32.max)) }
+            > maxRewrittenByteCount
+    }
+
+    /// Returns an error if a transaction exceeds `maxRewrittenByteCount`, or may do so after the entries in the log.
+    private func sizeRejection(of operation: RaftOperation) -> EtcdError? {
+        guard case .txn(let request) = operation else { return nil }
+        let room = maxRewrittenByteCount - request.rewrittenByteCount(state.mvcc.recordByteCount)
+        if room < 0 { return .requestTooLarge }
+        return room < state.raft.log.unappliedByteCount && mayHaveTooLargeChanges(operation) ? .tooManyRequests : nil
     }
 
     private func isPermitted(_ operation: RaftOperation, _ sender: Sender) -> Bool {
@@ -93,8 +104,8 @@ package final class ClientProposals {
             if proposal.payload.count > Self.maxUncheckedByteCount || proposals.pendingCount > Self.maxUncheckedCount {
                 try state.check(.operation(operation), sender)
             }
-            let isTooLarge = hasTooLargeChanges(operation, recordByteCount: state.mvcc.recordByteCount)
-            return isTooLarge && isPermitted(operation, sender) ? .requestTooLarge : nil
+            guard let error = sizeRejection(of: operation), isPermitted(operation, sender) else { return nil }
+            return error
         } catch {
             return error
         }

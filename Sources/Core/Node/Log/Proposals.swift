@@ -41,8 +41,6 @@ package final class Proposals: Component {
     /// Maximum number and size in bytes of proposals that wait for a leader. Further ones are rejected.
     static let maxHeldCount = Int(Limits.maxApplyLag)
     static let maxHeldByteCount = 64 << 20
-    /// Maximum size in bytes of a proposal that may exceed the limit of its pool, such as that of a lease.
-    private static let smallByteCount = 1 << 10
     /// Total size in bytes of the pool `other`, above which large proposals are rejected.
     private static let maxOtherByteCount = 32 << 20
 
@@ -158,7 +156,7 @@ package final class Proposals: Component {
             case .other: Self.maxOtherByteCount
             case .own: Int.max
             }
-        let factor = byteCount > Self.smallByteCount ? 1 : 2
+        let factor = byteCount > RaftSettings.smallProposalByteCount ? 1 : 2
         guard pending.byteCount(of: pool) / factor < limit || Canary.proposalsExceedLimit.isChosen else {
             reached(.nodeProposalPoolFull)
             throw .tooManyRequests
@@ -167,16 +165,19 @@ package final class Proposals: Component {
 
     /// Holds a proposal if there is no leader. Throws if Raft rejected it for another reason.
     private func hold(_ requestID: UInt64, _ data: Bytes, _ error: Raft.ProposalError) throws(EtcdError) {
-        guard case .noLeader = error else {
-            state.measurements.failedProposalCount &+= 1
-            throw .proposalDropped
-        }
+        guard case .noLeader = error else { throw countFailure(error) }
         guard held.count < Self.maxHeldCount, heldByteCount + data.count <= Self.maxHeldByteCount else {
             throw .tooManyRequests
         }
         reached(.nodeProposalHeld)
         held.append(Held(requestID: requestID, data: data))
         heldByteCount += data.count
+    }
+
+    /// Counts a proposal that Raft has rejected, and returns the error for its waiter.
+    private func countFailure(_ error: Raft.ProposalError) -> EtcdError {
+        state.measurements.failedProposalCount &+= 1
+        return error == .logFull ? .tooManyRequests : .proposalDropped
     }
 
     /// Handles a new connection to a member. Proposals for the leader may have been lost with the previous one.
@@ -199,8 +200,7 @@ package final class Proposals: Component {
                 held.append(proposal)
                 heldByteCount += proposal.data.count
             } catch {
-                state.measurements.failedProposalCount &+= 1
-                complete(proposal.requestID, .failure(.proposalDropped))
+                complete(proposal.requestID, .failure(countFailure(error)))
             }
         }
     }

@@ -62,10 +62,6 @@ final class Replication: Component {
         guard clock.isRunning, message.to == state.memberID.rawValue, message.type != .snap,
             !state.applier.cluster.isRemoved(MemberID(message.from)), !installer.intercept(message)
         else { return }
-        // Raft tolerates lost messages. The leader sends entries again, and a forwarded proposal times out.
-        if !message.entries.isEmpty, message.type == .app || message.type == .prop, backend.isLogFull {
-            return reached(.nodeEntriesDropped)
-        }
         state.raft.step(message)
     }
 

@@ -34,18 +34,12 @@ package final class Backend: Component {
         state.store.pendingByteCount + state.store.frozenByteCount > state.settings.maxUncommittedByteCount
     }
 
-    /// True if the log in memory must not grow, because too many of its entries wait for a full backend.
-    var isLogFull: Bool {
-        isFull && state.raft.logByteCount > state.settings.catchUpByteCount + state.settings.maxPendingWriteByteCount
-    }
-
     /// True if the backlog is too long; new proposals are then rejected. Small tables that were frozen for hashes or
     /// snapshots do not count: many of these requests must not block writes.
     var isBehind: Bool {
         let limit = state.settings.maxFrozenTableCount
         let store = state.store
         return store.frozenTableCount > limit && store.frozenChangeCount > limit * state.settings.commitChangeCount
-            || isLogFull
     }
 
     var nextDeadline: UInt64 {

@@ -30,6 +30,8 @@ package struct CanaryHunt: Sendable {
     /// read.
     private static let manyReaders =
         "clients=40,think-nanoseconds=400000000,ranges=200,puts=20,deletes=0,compares=0,compactions=0,leases=0"
+    /// Slow disks fill the backend and then the log.
+    private static let littleMemory = "commit-bytes=200,unapplied-bytes=2000,value-bytes=2000,faults.slow-disk=60"
     /// Leases change their keys while some members are behind.
     private static let slowFollowers = "leases=100,clients=20,members=5,faults.slow-disk=60,requests=4000"
     /// Logs are replicated entry by entry, by leaders that soon crash.
@@ -57,7 +59,7 @@ package struct CanaryHunt: Sendable {
             case .fullDisksIgnored: Self(.puts, .noSpace)
             case .truncationBeforeMeta: Self(.defragmentation, .powerLoss)
             case .indexOutsideTransaction, .readPagesReused, .compactionForgotten: Self(.member, 20)
-            case .pausedEntriesSkipped: Self(.cluster, 10, "commit-bytes=200,value-bytes=2000,faults.slow-disk=60")
+            case .pausedEntriesSkipped, .logExceedsLimit, .pausedFollowersGrow: Self(.cluster, 10, Self.littleMemory)
             case .configurationNotStored: Self(.cluster, 20, "members=3,faults.change-members=100,faults.crash=60")
             case .metaBeforePages: Self(.member, 40, "events-between-crashes=30,crashes=20")
             case .snapshotLacksApplied: Self(.member, 20)

@@ -117,6 +117,7 @@ extension ClusterSimulation {
         let node = member.node
         try committed.check(node)
         try restarts.check(node)
+        try member.logSize.check(node)
         if node.raft.role == .leader { try committed.leads(node.memberID, in: node.raft.term) }
         host.schedule(now: now)
         if host.isSleepless { throw SimulationFailure("\(host.name) never sleeps, and does nothing") }

@@ -56,6 +56,7 @@ final class SimulatedMember {
     var isRunning: Bool { stopError == nil && !isExiting }
     var acceptsCalls: Bool { !transport.isDraining }
     var shutdown = ShutdownChecker()
+    var logSize = LogSizeChecker()
 
     /// Duration of a start, in nanoseconds. It ensures that no two processes of a member start at the same time.
     private static let startNanoseconds: UInt64 = 1000

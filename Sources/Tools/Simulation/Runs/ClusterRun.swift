@@ -150,6 +150,7 @@ extension ClusterSettings: DrawnSettings {
             .init("learners", \.maxLearnerCount),
             .init("change-bias", \.changeBias),
             .init("commit-bytes", \.commitByteCount),
+            .init("unapplied-bytes", \.unappliedByteCount),
             .init("quota-bytes", \.quotaByteCount),
             .init("space-retention", \.spaceRetention),
             .init("lease-checkpoint-nanoseconds", \.leaseCheckpointNanoseconds),

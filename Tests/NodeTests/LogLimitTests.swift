@@ -1,0 +1,190 @@
+import Apply
+import Auth
+import EtcdMessages
+import MVCC
+import Node
+import Primitives
+import Raft
+import SimulatedPlatform
+import Store
+import Testing
+
+/// The memory of entries and changes that wait for a disk.
+@Suite struct LogLimitTests {
+    @Test func uncommittedChangesAreLimitedInBytes() throws {
+        let member = try TestMember.ready(settings: smallBackend)
+        var rejected: RequestToken?
+        for number in 1...100 where rejected == nil {
+            let token = member.put("key", Bytes(repeating: UInt8(number), count: 1030))
+            if !member.logJobs.isEmpty { member.runLog() }
+            if case .failure? = member.reply(to: token) { rejected = token }
+            // Proposals that have timed out stay in the log.
+            member.advance(milliseconds: 1000)
+        }
+        #expect(member.reply(to: try #require(rejected)) == .failure(.tooManyRequests))
+        #expect((25..<35).contains(member.node.mvcc.currentRevision) && member.node.raft.log.byteCount < 32_000)
+        member.settle()
+        let later = member.put("later")
+        member.settle()
+        #expect(try #require(member.reply(to: later)).get().revision > 1)
+    }
+
+    /// Settings with which the uncommitted changes may use 30,000 bytes, and the log as much while it waits for them.
+    private var smallBackend: NodeSettings {
+        var settings = TestMember.settings
+        (settings.commitByteCount, settings.maxFrozenTableCount) = (10_000, 3)
+        settings.maxUnappliedByteCount = 30_000
+        return settings
+    }
+
+    /// Logs 100 short puts, each of which writes 10,000 bytes.
+    private func rewriteValue(_ member: TestMember) -> [RequestToken] {
+        member.put("key", Bytes(repeating: 1, count: 10_000))
+        member.commit()
+        var request = PutRequest()
+        (request.key, request.ignoreValue) = (Bytes(text: "key"), true)
+        let tokens = (0..<100).map { _ in member.propose(Proposal(.put, request)) }
+        while !member.logJobs.isEmpty { member.runLog() }
+        return tokens
+    }
+
+    @Test func committedEntriesWaitForAFullBackend() throws {
+        let member = try TestMember.ready(settings: smallBackend)
+        let tokens = rewriteValue(member)
+        #expect(member.node.store.pendingByteCount + member.node.store.frozenByteCount < 45_000)
+        #expect(try TestMember.hardState(on: member.crashed()).commit == member.node.raft.log.lastIndex.rawValue)
+        let last = member.put("waits, too")
+        member.settle()
+        #expect(try (tokens + [last]).map { try member.reply(to: $0)?.get().revision } == Array(3...103))
+    }
+
+    @Test func aFollowerWithAFullBackendLimitsItsLogAndCatchesUpLater() throws {
+        var settings = TestCluster.settings
+        (settings.commitByteCount, settings.maxFrozenTableCount) = (10_000, 3)
+        (settings.catchUpByteCount, settings.maxUnappliedByteCount) = (20_000, 30_000)
+        let cluster = try TestCluster.ready(settings: settings)
+        defer { cluster.close() }
+        let (leader, follower) = (try cluster.theLeader(), try cluster.followers()[0])
+        cluster.stalledStores = [follower.node.memberID]
+        cluster.holdsSnapshots = true
+        for _ in 0..<100 {
+            let token = leader.put("key", Bytes(repeating: 1, count: 2000))
+            cluster.settle()
+            #expect(try leader.reply(to: token)?.get() != nil)
+        }
+        #expect(follower.node.raft.log.byteCount < 55_000 && follower.node.mvcc.currentRevision < 20)
+        #expect(
+            try TestMember.hardState(on: follower.crashed()).commit == follower.node.raft.log.committedIndex.rawValue)
+        var resentCount = 0
+        cluster.onSend = { if !$0.entries.isEmpty || $0.reject { resentCount += 1 } }
+        cluster.advance(milliseconds: 1000)
+        #expect(resentCount == 0)
+        (cluster.stalledStores, cluster.holdsSnapshots) = ([], false)
+        try cluster.advance(until: "the follower has caught up") { _ in follower.node.mvcc.currentRevision == 101 }
+        try cluster.expectSameKeys()
+    }
+
+    @Test func aStartCommitsBetweenEntries() throws {
+        let member = try TestMember.ready()
+        _ = rewriteValue(member)
+        // The commit index is written with the next entry.
+        member.put("next")
+        member.runLog()
+        let again = try TestMember(disk: member.crashed(), settings: smallBackend)
+        #expect(again.node.mvcc.currentRevision == 102)
+        #expect(again.node.store.pendingByteCount + again.node.store.frozenByteCount < 45_000)
+    }
+
+    @Test func leasesDoNotExpireWhileEntriesWait() throws {
+        let member = try TestMember.ready(settings: smallBackend)
+        var (grant, revocation) = (LeaseGrantRequest(), LeaseRevokeRequest())
+        (grant.id, grant.ttl, revocation.id) = (7, 2, 7)
+        _ = member.propose(Proposal(.leaseGrant, grant))
+        member.settle()
+        _ = rewriteValue(member)
+        grant.ttl = 100
+        _ = member.propose(Proposal(.leaseRevoke, revocation))
+        _ = member.propose(Proposal(.leaseGrant, grant))
+        for _ in 0..<8 { member.advance(milliseconds: 500) }
+        member.settle()
+        #expect(member.node.applier.leases.exists(LeaseID(7)))
+    }
+
+    @Test(arguments: [false, true]) func aLeaderLimitsEntriesThatItCannotCommit(isForwarded: Bool) throws {
+        var settings = TestCluster.settings
+        settings.maxUnappliedByteCount = 30_000
+        let cluster = try TestCluster.ready(settings: settings)
+        defer { cluster.close() }
+        let (leader, followers) = (try cluster.theLeader(), try cluster.followers())
+        cluster.stalledLogs = Set(followers.map(\.node.memberID))
+        let proposer = isForwarded ? followers[0] : leader
+        let tokens = (0..<100).map { _ in proposer.put("key", Bytes(repeating: 1, count: 2000)) }
+        cluster.settle()
+        #expect((30_000..<33_000).contains(leader.node.raft.log.unappliedByteCount))
+        #expect(proposer.reply(to: tokens[99]) == (isForwarded ? nil : .failure(.tooManyRequests)))
+        let small = proposer.put("small")
+        cluster.stalledLogs = []
+        try cluster.advance(until: "the small put has a response") { _ in proposer.hasResponse(small) }
+        #expect(try proposer.reply(to: small)?.get() != nil && leader.node.raft.log.unappliedByteCount == 0)
+    }
+
+    /// Their entries are committed only together with the first entry of the next leader.
+    @Test func membersWithFullLogsElectALeader() throws {
+        var settings = TestCluster.settings
+        settings.maxUnappliedByteCount = 10_000
+        let cluster = try TestCluster.ready(settings: settings)
+        defer { cluster.close() }
+        let (leader, followers) = (try cluster.theLeader(), try cluster.followers())
+        cluster.stalledLogs = Set(followers.map(\.node.memberID))
+        for _ in 0..<200 { leader.put("key") }
+        cluster.settle()
+        cluster.crash(leader.node.memberID)
+        cluster.stalledLogs = []
+        #expect(followers.allSatisfy { $0.node.raft.log.unappliedByteCount >= 20_000 })
+        try cluster.advance(until: "the entries are applied") { _ in
+            followers.allSatisfy { $0.node.raft.log.unappliedByteCount == 0 && $0.node.mvcc.currentRevision > 100 }
+        }
+    }
+
+    /// Proposes a transaction that rewrites one value.
+    private func rewrite(at member: TestMember) -> RequestToken {
+        var (put, operation, txn) = (PutRequest(), RequestOp(), TxnRequest())
+        (put.key, put.ignoreValue) = (Bytes(text: "key"), true)
+        operation.request = .put(put)
+        txn.success = [operation]
+        let token = member.token()
+        member.node.clientProposals.propose(.txn(txn), as: Proposal(.txn, txn), from: .anonymous, token)
+        return token
+    }
+
+    @Test func uncommittedEntriesCountForTheChangesOfATransaction() throws {
+        var settings = TestCluster.settings
+        settings.responses.maxByteCount = 20_000
+        let cluster = try TestCluster.ready(settings: settings)
+        defer { cluster.close() }
+        let leader = try cluster.theLeader()
+        leader.put("key")
+        cluster.settle()
+        cluster.stalledLogs = Set(try cluster.followers().map(\.node.memberID))
+        leader.put("key", Bytes(repeating: 1, count: 11_000))
+        let token = rewrite(at: leader)
+        try cluster.advance(until: "the transaction has a response") { _ in leader.hasResponse(token) }
+        #expect(leader.reply(to: token) == .failure(.tooManyRequests))
+    }
+
+    @Test func aFollowerCatchesUpBeforeItChecksTheChangesOfATransaction() throws {
+        var settings = TestCluster.settings
+        settings.responses.maxByteCount = 20_000
+        let cluster = try TestCluster.ready(settings: settings)
+        defer { cluster.close() }
+        let (leader, follower) = (try cluster.theLeader(), try cluster.followers()[0])
+        cluster.isolate(follower)
+        leader.put("key", Bytes(repeating: 1, count: 11_000))
+        cluster.settle()
+        cluster.heal()
+        #expect(follower.node.mvcc.currentRevision == 1)
+        let token = rewrite(at: follower)
+        try cluster.advance(until: "the transaction has a response") { _ in follower.hasResponse(token) }
+        #expect(follower.reply(to: token) == .failure(.requestTooLarge))
+    }
+}
