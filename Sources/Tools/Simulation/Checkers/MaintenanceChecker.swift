@@ -1,6 +1,7 @@
 internal import EtcdMessages
 internal import Node
 internal import Primitives
+internal import SimulatedPlatform
 
 /// Checks requested defragmentations and snapshots. A defragmentation must complete. A snapshot must be a complete
 /// file, contain everything that was applied before the request, and match a state that existed.
@@ -27,10 +28,16 @@ struct MaintenanceChecker {
         snapshots[token] = Snapshot(leastRevision: history.model.revision)
     }
 
-    /// Checks a response if it belongs to a defragmentation; otherwise returns false.
-    mutating func completed(_ token: CallNumber, _ result: Result<EncodedResponse, EtcdError>)
+    /// Checks a response if it belongs to a defragmentation or ends a snapshot early; otherwise returns false.
+    mutating func completed(_ token: CallNumber, _ result: Result<EncodedResponse, EtcdError>, disk: SimulatedDisk)
         throws(SimulationFailure) -> Bool
     {
+        if snapshots.removeValue(forKey: token) != nil {
+            guard case .failure = result, !disk.takeTriggeredFaults().isEmpty else {
+                throw SimulationFailure("a snapshot ends without a fault of the disk: \(result)")
+            }
+            return true
+        }
         guard let position = defragmentations.firstIndex(of: token) else { return false }
         defragmentations.remove(at: position)
         defragmentationCount += 1

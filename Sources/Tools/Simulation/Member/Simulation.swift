@@ -244,7 +244,7 @@ package final class Simulation {
             // A member that fails ends its streams.
             if member.stopError != nil, case .failure(.stopped) = result { continue }
             lastProgress = trace.eventCount
-            if try maintenance.completed(token, result) { continue }
+            if try maintenance.completed(token, result, disk: member.disk) { continue }
             if try hashes.completed(token, result, history.model) { continue }
             if let (id, ttl) = try leases.completed(token, result, now: clock.monotonicNanoseconds()) {
                 try history.renewed(id, ttlSeconds: ttl)
