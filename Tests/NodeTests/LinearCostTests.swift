@@ -1,8 +1,10 @@
 import AllocationCounting
 import EtcdMessages
+import MVCC
 import Node
 import Primitives
 import Testing
+import Watch
 
 /// The cost of a large response grows linearly with its size. Each test counts allocated bytes at two sizes: if the
 /// response were copied once per chunk, eight times the size would need eight times the memory per byte.
@@ -77,5 +79,38 @@ import Testing
                 if isLast { return chunks }
             }
         }
+    }
+
+    /// A scan copies the key of each record that it visits.
+    @Test func deferredWatchersDoNotEachScanTheWholeRevision() throws {
+        var settings = TestMember.settings
+        (settings.watches.heldByteCount, settings.watches.sharedHeldByteCount) = (1000, 0)
+        let byteCounts = try [10, 10 * Self.factor].map { watcherCount in
+            let member = try TestMember.ready(settings: settings)
+            defer { member.close() }
+            let suffix = String(repeating: "k", count: 1000)
+            for number in 0..<watcherCount * 10 { member.put("\(1000 + number)\(suffix)") }
+            var deletion = DeleteRangeRequest()
+            (deletion.key, deletion.rangeEnd) = ([0], [0])
+            _ = member.propose(Proposal(.deleteRange, deletion))
+            member.settle()
+            let streams = (0..<watcherCount).map { _ in member.token() }
+            let before = allocated_byte_count()
+            for (number, stream) in streams.enumerated() {
+                var request = WatchCreateRequest()
+                (request.key, request.rangeEnd) = (Bytes(text: "\(100 + number)"), Bytes(text: "\(101 + number)"))
+                request.startRevision = member.node.mvcc.currentRevision
+                member.node.watches.open(stream)
+                member.node.watches.create(request, on: stream)
+            }
+            while member.node.watches.hasWork {
+                member.pump()
+                member.settle()
+            }
+            for stream in streams { while member.node.watches.nextMessage(stream) != nil {} }
+            #expect(member.node.watches.counters.sentEventCount == watcherCount * 10)
+            return Double(allocated_byte_count() - before)
+        }
+        #expect(byteCounts[1] < 1.5 * Double(Self.factor) * byteCounts[0], "allocated bytes: \(byteCounts)")
     }
 }

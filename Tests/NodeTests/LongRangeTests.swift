@@ -194,6 +194,15 @@ import Testing
         #expect(responses.usedByteCount == 0)
     }
 
+    @Test func aMessageForTheGatewayIsChargedForTheJSONOfEachClient() throws {
+        let member = try member()
+        let (responses, message) = (member.node.responses, Bytes(repeating: 0, count: 3000))
+        for index in CallID.firstGatewayIndex...CallID.firstGatewayIndex + 1 {
+            _ = responses.chargeMessage(message, on: RequestToken(CallID(index: index, generation: 0)))
+        }
+        #expect(responses.usedByteCount == 2 * 4 * 3000)
+    }
+
     @Test func aResponseThatExceedsTheBudgetOnItsOwnIsRejected() throws {
         let member = try member { $0.responses.maxByteCount = 1000 }
         let viewCount = member.node.store.openViewCount
