@@ -21,7 +21,7 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case raftOldPreVoteRejected
     /// An append started before this member's committed index.
     case raftAppendBehindCommit
-    /// A proposal was rejected or dropped, because too many entries were not applied yet.
+    /// A proposal was rejected or dropped, because too many entries were not yet applied or synced.
     case raftLogFull
     /// A follower ignored an append, because too many entries waited for its store.
     case raftAppendIgnoredWhileFull
@@ -87,6 +87,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case nodeRenewalTooLate
     /// Revoking an expired lease failed and was retried.
     case nodeRevocationRetried
+    /// An expired lease was not revoked, because a committed revocation of it waited for the backend.
+    case nodeRevocationPostponed
     /// A request to the leader was repeated, because the leader gave no usable response.
     case nodeLeaderRequestRetried
     /// A member became the leader while its own request to the leader was pending.

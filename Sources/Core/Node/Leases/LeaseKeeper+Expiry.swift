@@ -32,7 +32,14 @@ extension LeaseKeeper {
         guard let term = clock.term else { return }
         while !expired.isEmpty, revocationCount < Self.maxRevocationCount {
             let id = expired.removeFirst()
-            guard expiredIndex(of: id) != nil else { continue }
+            guard let index = expiredIndex(of: id) else { continue }
+            // A client may already have seen the end of the lease at another member, and have granted it again.
+            guard !committedRevocations.contains(id, in: state.raft.log) || Canary.waitingRevocationsIgnored.isChosen
+            else {
+                reached(.nodeRevocationPostponed)
+                clock.retry(index)
+                continue
+            }
             var request = LeaseRevokeRequest()
             request.id = id.rawValue
             revocationCount += 1
@@ -64,6 +71,29 @@ extension LeaseKeeper {
             reached(.nodeRevocationRetried)
             if let index = expiredIndex(of: id) { clock.retry(index) }
         }
+    }
+}
+
+/// The revocations that are committed but not applied, as while the backend is full.
+struct CommittedRevocations {
+    /// In the order of the log, up to `searchedIndex`.
+    private var found: Deque<(index: LogIndex, id: LeaseID)> = []
+    private var searchedIndex = LogIndex.zero
+
+    /// Returns whether one of them names a lease. Decodes each small entry at most once.
+    ///
+    /// - Precondition: No snapshot is being installed.
+    mutating func contains(_ id: LeaseID, in log: RaftLog) -> Bool {
+        while let first = found.first, first.index <= log.appliedIndex { found.removeFirst() }
+        for entry in log.entries(after: max(searchedIndex, log.appliedIndex), through: log.committedIndex) {
+            if entry.type == .normal, let data = entry.data, data.count <= RaftSettings.smallProposalByteCount,
+                case .leaseRevoke(let request)? = try? InternalRaftRequest(decoding: data).operation
+            {
+                found.append((LogIndex(entry.index), LeaseID(request.id)))
+            }
+        }
+        searchedIndex = log.committedIndex
+        return found.contains { $0.id == id }
     }
 }
 

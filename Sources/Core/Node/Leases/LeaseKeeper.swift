@@ -49,6 +49,7 @@ package final class LeaseKeeper: Component {
     var expired: [LeaseID] = []
     /// Number of proposed revocations that are not applied yet.
     var revocationCount = 0
+    var committedRevocations = CommittedRevocations()
     /// Earliest time of the next check for expired leases, in nanoseconds of the monotonic clock.
     var nextCheck: UInt64 = 0
     /// Renewals that arrived after their lease had expired. They wait for its revocation.
@@ -359,7 +360,7 @@ package final class LeaseKeeper: Component {
     /// Time of the next scheduled work, in nanoseconds of the monotonic clock.
     var nextDeadline: UInt64 {
         // Only a leader's clock runs.
-        guard clock.term != nil, !state.raft.log.isApplyPaused else { return earliestDeadline }
+        guard clock.term != nil else { return earliestDeadline }
         if !expired.isEmpty && revocationCount < Self.maxRevocationCount { return 0 }
         return min(earliestDeadline, clock.nextDeadline.map { max($0, nextCheck) } ?? .max)
     }
@@ -386,8 +387,6 @@ package final class LeaseKeeper: Component {
             reached(.nodeLeaseClockStopped)
             return stopClock()
         }
-        // A waiting entry may grant a new lease with the same ID, and renewals wait for these entries.
-        guard !state.raft.log.isApplyPaused else { return }
         if state.now >= nextCheck { checkExpiry() }
         proposeRevocations()
     }

@@ -31,7 +31,7 @@ package struct CanaryHunt: Sendable {
     private static let manyReaders =
         "clients=40,think-nanoseconds=400000000,ranges=200,puts=20,deletes=0,compares=0,compactions=0,leases=0"
     /// Slow disks fill the backend and then the log.
-    private static let littleMemory = "commit-bytes=200,unapplied-bytes=2000,value-bytes=2000,faults.slow-disk=60"
+    private static let littleMemory = "commit-bytes=200,pending-log-bytes=2000,value-bytes=2000,faults.slow-disk=60"
     /// Leases change their keys while some members are behind.
     private static let slowFollowers = "leases=100,clients=20,members=5,faults.slow-disk=60,requests=4000"
     /// Logs are replicated entry by entry, by leaders that soon crash.
@@ -48,7 +48,7 @@ package struct CanaryHunt: Sendable {
     package init(for canary: Canary) {
         self =
             switch canary {
-            case .respondsBeforeSync: Self(.member, 10)
+            case .respondsBeforeSync, .damageCopied: Self(.member, 10)
             case .messagesBeforeSync, .followersRespondEarly, .leadersCommitEarly: Self(.cluster, 10)
             case .syncErrorsAreIgnored: Self(.cluster, 30, "faults.sync-error=40,faults.crash=40")
             case .lostDirectorySync: Self(.segments, .powerLoss)
@@ -58,12 +58,11 @@ package struct CanaryHunt: Sendable {
             case .earlierTermsCommitted: Self(.raft, 200, Self.shortLeaderships)
             case .fullDisksIgnored: Self(.puts, .noSpace)
             case .truncationBeforeMeta: Self(.defragmentation, .powerLoss)
-            case .indexOutsideTransaction, .readPagesReused, .compactionForgotten: Self(.member, 20)
+            case .indexOutsideTransaction, .readPagesReused, .compactionForgotten, .snapshotLacksApplied:
+                Self(.member, 20)
             case .pausedEntriesSkipped, .logExceedsLimit, .pausedFollowersGrow: Self(.cluster, 10, Self.littleMemory)
             case .configurationNotStored: Self(.cluster, 20, "members=3,faults.change-members=100,faults.crash=60")
             case .metaBeforePages: Self(.member, 40, "events-between-crashes=30,crashes=20")
-            case .snapshotLacksApplied: Self(.member, 20)
-            case .damageCopied: Self(.member, 10)
             case .storesOutdated: Self(.cluster, 10, Self.smallLogs)
             case .revisionBackAfterCompaction: Self(.member, 40, "compactions=100,watches=0")
             case .deletionLostAtCompaction: Self(.member, 40, "compactions=40,watches=8,deletes=60")
@@ -82,8 +81,10 @@ package struct CanaryHunt: Sendable {
             case .watcherOutlivesCompaction, .deferredRevisionSkipped: Self(.member, 30)
             case .heldEventsExceedLimit: Self(.member, 30, "value-bytes=40000,watches=3")
             case .progressOvertakesEvents, .eventsOvertakeProgress, .futureWatchSendsEarly: Self(.member, 10)
-            case .watchersSkipInstalledChanges: Self(.cluster, 10, "\(Self.manySnapshots),watches=5")
-            case .watchersRepeatInstalledChanges: Self(.cluster, 10, "\(Self.manySnapshots),watches=5")
+            case .watchersSkipInstalledChanges, .watchersRepeatInstalledChanges:
+                Self(.cluster, 10, "\(Self.manySnapshots),watches=5")
+            case .waitingRevocationsIgnored:
+                Self(.cluster, 30, "\(Self.slowFollowers),commit-bytes=200,value-bytes=2000")
             case .leaseRevokeByStaleLeader, .staleLeadersRevokeLeases: Self(.cluster, 20)
             case .leaseKeysOutdated: Self(.cluster, 60, Self.slowFollowers)
             case .expiredLeaseRenewed: Self(.cluster, 30, "leases=100,clients=10,sync-nanoseconds=30000000")
