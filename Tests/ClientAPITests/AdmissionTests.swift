@@ -34,9 +34,13 @@ import Testing
         #expect(order == [11, 12, 1, 13, 14, 2, 15, 16, 3])
     }
 
-    @Test func writesWaitForTheProposalsOfCancelledCalls() throws {
+    /// The limit is a quarter of the capacity, or a sixth of the log.
+    @Test(arguments: [(4 << 20, 1 << 30), (1 << 30, 6 << 20)])
+    func writesWaitForTheProposalsOfCancelledCalls(capacity: Int, logByteCount: Int) throws {
         var proposedByteCount = 1 << 20
-        let admission = Admission(capacity: 4 << 20, proposedByteCount: { proposedByteCount }, report: { _, _ in })
+        let admission = Admission(
+            capacity: capacity, logByteCount: logByteCount, proposedByteCount: { proposedByteCount },
+            report: { _, _ in })
         #expect(try !admission.admit(call(1), .put, RawSpan(), byteCount: 0, now: 0) { "a" })
         #expect(try admission.admit(call(2), .range, RawSpan(), byteCount: 0, now: 0) { "a" })
         #expect(admission.nextDeadline > 0 && admission.next() == nil)

@@ -33,7 +33,7 @@ import Testing
     private var smallBackend: NodeSettings {
         var settings = TestMember.settings
         (settings.commitByteCount, settings.maxFrozenTableCount) = (10_000, 3)
-        settings.maxUnappliedByteCount = 30_000
+        settings.maxPendingLogByteCount = 30_000
         return settings
     }
 
@@ -61,7 +61,7 @@ import Testing
     @Test func aFollowerWithAFullBackendLimitsItsLogAndCatchesUpLater() throws {
         var settings = TestCluster.settings
         (settings.commitByteCount, settings.maxFrozenTableCount) = (10_000, 3)
-        (settings.catchUpByteCount, settings.maxUnappliedByteCount) = (20_000, 30_000)
+        (settings.catchUpByteCount, settings.maxPendingLogByteCount) = (20_000, 30_000)
         let cluster = try TestCluster.ready(settings: settings)
         defer { cluster.close() }
         let (leader, follower) = (try cluster.theLeader(), try cluster.followers()[0])
@@ -95,7 +95,7 @@ import Testing
         #expect(again.node.store.pendingByteCount + again.node.store.frozenByteCount < 45_000)
     }
 
-    @Test func leasesDoNotExpireWhileEntriesWait() throws {
+    @Test func aLeaseThatWaitingEntriesGrantAgainIsNotRevoked() throws {
         let member = try TestMember.ready(settings: smallBackend)
         var (grant, revocation) = (LeaseGrantRequest(), LeaseRevokeRequest())
         (grant.id, grant.ttl, revocation.id) = (7, 2, 7)
@@ -105,14 +105,73 @@ import Testing
         grant.ttl = 100
         _ = member.propose(Proposal(.leaseRevoke, revocation))
         _ = member.propose(Proposal(.leaseGrant, grant))
+        while !member.logJobs.isEmpty { member.runLog() }
         for _ in 0..<8 { member.advance(milliseconds: 500) }
         member.settle()
         #expect(member.node.applier.leases.exists(LeaseID(7)))
     }
 
+    @Test func leasesExpireWhileEntriesWait() throws {
+        let member = try TestMember.ready(settings: smallBackend)
+        var grant = LeaseGrantRequest()
+        (grant.id, grant.ttl) = (7, 2)
+        _ = member.propose(Proposal(.leaseGrant, grant))
+        member.settle()
+        _ = rewriteValue(member)
+        let lastIndex = member.node.raft.log.lastIndex
+        for _ in 0..<8 { member.advance(milliseconds: 500) }
+        #expect(member.node.raft.log.isApplyPaused && member.node.raft.log.lastIndex == lastIndex.next)
+        member.settle()
+        #expect(!member.node.applier.leases.exists(LeaseID(7)))
+    }
+
+    /// The followers commit the entries, so the leader applies them.
+    @Test func aLeaderLimitsEntriesThatItCannotSync() throws {
+        var settings = TestCluster.settings
+        settings.maxPendingLogByteCount = 30_000
+        let cluster = try TestCluster.ready(settings: settings)
+        defer { cluster.close() }
+        let leader = try cluster.theLeader()
+        cluster.stalledLogs = [leader.node.memberID]
+        let results = (0..<20).map { _ in
+            let token = leader.put("key", Bytes(repeating: 1, count: 2000))
+            cluster.settle()
+            return leader.reply(to: token)
+        }
+        #expect(leader.node.mvcc.currentRevision == 15 && results.last == .failure(.tooManyRequests))
+        cluster.stalledLogs = []
+        cluster.settle()
+        #expect(leader.node.raft.log.pendingByteCount == 0)
+    }
+
+    @Test func aFollowerLimitsItsLogWhileItInstallsASnapshot() throws {
+        var settings = TestCluster.settings
+        (settings.snapshotCatchUpEntryCount, settings.maxPendingLogByteCount) = (10, 30_000)
+        settings.commitChangeCount = 1
+        let cluster = try TestCluster.ready(settings: settings)
+        defer { cluster.close() }
+        let (leader, follower) = (try cluster.theLeader(), try cluster.followers()[0])
+        func put(count: Int) {
+            for _ in 0..<count {
+                leader.put("key", Bytes(repeating: 1, count: 2000))
+                cluster.advance(milliseconds: 100)
+            }
+        }
+        // The installation waits for the commit in progress.
+        cluster.stalledStores = [follower.node.memberID]
+        put(count: 2)
+        cluster.isolate(follower)
+        put(count: 20)
+        cluster.heal()
+        put(count: 50)
+        #expect(follower.node.raft.log.isInstalling && (28_000..<33_000).contains(follower.node.raft.log.byteCount))
+        cluster.stalledStores = []
+        try cluster.advance(until: "the follower has caught up") { _ in follower.node.mvcc.currentRevision == 73 }
+    }
+
     @Test(arguments: [false, true]) func aLeaderLimitsEntriesThatItCannotCommit(isForwarded: Bool) throws {
         var settings = TestCluster.settings
-        settings.maxUnappliedByteCount = 30_000
+        settings.maxPendingLogByteCount = 30_000
         let cluster = try TestCluster.ready(settings: settings)
         defer { cluster.close() }
         let (leader, followers) = (try cluster.theLeader(), try cluster.followers())
@@ -120,18 +179,18 @@ import Testing
         let proposer = isForwarded ? followers[0] : leader
         let tokens = (0..<100).map { _ in proposer.put("key", Bytes(repeating: 1, count: 2000)) }
         cluster.settle()
-        #expect((30_000..<33_000).contains(leader.node.raft.log.unappliedByteCount))
+        #expect((30_000..<33_000).contains(leader.node.raft.log.pendingByteCount))
         #expect(proposer.reply(to: tokens[99]) == (isForwarded ? nil : .failure(.tooManyRequests)))
         let small = proposer.put("small")
         cluster.stalledLogs = []
         try cluster.advance(until: "the small put has a response") { _ in proposer.hasResponse(small) }
-        #expect(try proposer.reply(to: small)?.get() != nil && leader.node.raft.log.unappliedByteCount == 0)
+        #expect(try proposer.reply(to: small)?.get() != nil && leader.node.raft.log.pendingByteCount == 0)
     }
 
     /// Their entries are committed only together with the first entry of the next leader.
     @Test func membersWithFullLogsElectALeader() throws {
         var settings = TestCluster.settings
-        settings.maxUnappliedByteCount = 10_000
+        settings.maxPendingLogByteCount = 10_000
         let cluster = try TestCluster.ready(settings: settings)
         defer { cluster.close() }
         let (leader, followers) = (try cluster.theLeader(), try cluster.followers())
@@ -140,9 +199,9 @@ import Testing
         cluster.settle()
         cluster.crash(leader.node.memberID)
         cluster.stalledLogs = []
-        #expect(followers.allSatisfy { $0.node.raft.log.unappliedByteCount >= 20_000 })
+        #expect(followers.allSatisfy { $0.node.raft.log.pendingByteCount >= 20_000 })
         try cluster.advance(until: "the entries are applied") { _ in
-            followers.allSatisfy { $0.node.raft.log.unappliedByteCount == 0 && $0.node.mvcc.currentRevision > 100 }
+            followers.allSatisfy { $0.node.raft.log.pendingByteCount == 0 && $0.node.mvcc.currentRevision > 100 }
         }
     }
 

@@ -68,8 +68,8 @@ package final class EtcdServices: CallHandler {
         leaders = LeaderMonitor(electionTimeoutNanoseconds: node.settings.electionTimeoutNanoseconds)
         leaderless = LeaderlessRequests(timeoutNanoseconds: node.settings.requestTimeoutNanoseconds)
         admission = Admission(
-            capacity: settings.capacityByteCount, proposedByteCount: { node.proposals.writeByteCount },
-            report: settings.reportOverload)
+            capacity: settings.capacityByteCount, logByteCount: node.settings.maxPendingLogByteCount,
+            proposedByteCount: { node.proposals.writeByteCount }, report: settings.reportOverload)
         responder = Responder(
             node: node, transports: transports, acceptsCommonNames: settings.acceptsCommonNames, post: post)
         audit = settings.audit.map { [responder] in

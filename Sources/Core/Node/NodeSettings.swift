@@ -57,9 +57,9 @@ package struct NodeSettings: Sendable {
     package var maxFrozenTableCount = 8
     /// Total size in bytes of the pending puts, deletions and transactions, above which large writes are rejected.
     package var maxPendingWriteByteCount = 128 << 20
-    /// Memory in bytes of the entries that are not applied yet, from which on the log is full (`RaftSettings`). Unlike
-    /// pending proposals, they include those of other members and those that have timed out.
-    package var maxUnappliedByteCount = 1 << 30
+    /// Memory in bytes of the entries that are not yet applied or synced, from which on the log is full. Unlike pending
+    /// proposals, they include those of other members and those that have timed out.
+    package var maxPendingLogByteCount = 1 << 30
     /// Maximum size in bytes of a lease's keys that a follower requests from the leader.
     package var maxForwardedKeyByteCount = 64 << 10
     /// `--max-request-bytes`: maximum size of a proposal.
@@ -144,8 +144,8 @@ package struct NodeSettings: Sendable {
     /// Reduces the limits for a machine or a container with this much memory.
     package mutating func limit(toMemoryByteCount byteCount: Int) {
         responses = ResponseSettings(memoryByteCount: byteCount)
-        commitByteCount = min(commitByteCount, byteCount / 32)
-        maxUnappliedByteCount = min(maxUnappliedByteCount, byteCount / 5)
+        commitByteCount = min(commitByteCount, byteCount / 64)
+        maxPendingLogByteCount = min(maxPendingLogByteCount, byteCount / 5)
         snapshotByteCount = min(snapshotByteCount, byteCount / 8)
         catchUpByteCount = min(catchUpByteCount, byteCount / 16)
         transferCatchUpByteCount = min(transferCatchUpByteCount, byteCount / 4)

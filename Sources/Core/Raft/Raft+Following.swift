@@ -5,7 +5,7 @@ package import Primitives
 extension Raft {
     mutating func receiveAppend(_ append: RaftMessage) {
         // Empty appends get no response either: each rejection would make the leader send the same entries again.
-        if log.isApplyPaused, log.unappliedByteCount >= settings.maxUnappliedByteCount {
+        if log.isApplyPaused || log.isInstalling, log.pendingByteCount >= settings.maxPendingByteCount {
             reached(.raftAppendIgnoredWhileFull)
             guard Canary.pausedFollowersGrow.isChosen else { return }
         }

@@ -29,7 +29,7 @@ extension Raft {
     /// member that holds up the others. `mutating` to avoid a copy of the whole `Raft` value.
     private mutating func hasRoom(for type: RaftEntryType, _ data: Bytes?) -> Bool {
         let factor = data?.count ?? 0 > RaftSettings.smallProposalByteCount ? 1 : 2
-        if type != .normal || log.unappliedByteCount / factor < settings.maxUnappliedByteCount { return true }
+        if type != .normal || log.pendingByteCount / factor < settings.maxPendingByteCount { return true }
         reached(.raftLogFull)
         return Canary.logExceedsLimit.isChosen
     }

@@ -33,7 +33,7 @@ package struct Raft {
         /// Leadership is being transferred, or this leader is no longer a voter and leads only until the voters know
         /// it.
         case transferInProgress
-        /// Too many entries are not applied yet (`RaftSettings.maxUnappliedByteCount`).
+        /// Too many entries are pending (`RaftSettings.maxPendingByteCount`).
         case logFull
     }
 
@@ -145,10 +145,10 @@ package struct RaftSettings: Sendable {
     package var maxInflightMessageCount = 512
     /// Maximum size of unacknowledged entries per member, in bytes.
     package var maxInflightByteCount = 64 << 20
-    /// Memory in bytes of the entries that are not applied yet, from which on the log is full. Proposals are then
-    /// rejected or dropped, except that small ones have twice the room. A follower ignores appends only while applying
-    /// is paused, too: otherwise it may need further entries before those in its log can be committed.
-    package var maxUnappliedByteCount = Int.max
+    /// Memory in bytes of the entries that are not yet applied or synced, from which on the log is full. Proposals are
+    /// then rejected or dropped, except that small ones have twice the room. A follower ignores appends only while it
+    /// also waits for its store: otherwise it may need further entries before those in its log can be committed.
+    package var maxPendingByteCount = Int.max
     /// Maximum size in bytes of a small proposal, such as that of a lease or a lock.
     package static let smallProposalByteCount = 1 << 10
     /// Maximum number of pending reads from other members on a leader. Further requests get no response; the requesters

@@ -40,8 +40,8 @@ package struct RaftLog {
     /// The last applied entry. Less than `compactedIndex` only while a snapshot is being installed. Invariant: never
     /// decreases.
     package private(set) var appliedIndex: LogIndex
-    /// Approximate memory of the entries after `appliedIndex`, in bytes. Compaction cannot free it.
-    package private(set) var unappliedByteCount = 0
+    /// Approximate memory of the pending entries in bytes: those after `compactableIndex`.
+    package private(set) var pendingByteCount = 0
 
     /// Approximate memory of an entry in bytes, in addition to its data.
     private static let entryOverheadByteCount = 128
@@ -71,7 +71,7 @@ package struct RaftLog {
         offeredIndex = syncedIndex
         assertAlways(compactedIndex <= appliedIndex && appliedIndex <= committedIndex, "applied entries are committed")
         assertAlways(committedIndex <= lastIndex, "committed entries are in the log")
-        unappliedByteCount = memory(after: appliedIndex, through: lastIndex)
+        pendingByteCount = memory(after: appliedIndex, through: lastIndex)
     }
 
     package var lastTerm: Term {
@@ -79,6 +79,8 @@ package struct RaftLog {
     }
     /// Total encoded size of the entries in memory, in bytes.
     package var byteCount: Int { entries.byteCount }
+    /// The last entry that is both applied and synced.
+    private var compactableIndex: LogIndex { min(appliedIndex, syncedIndex) }
     /// Whether an accepted snapshot is not yet installed in the store.
     @inline(__always) package var isInstalling: Bool { appliedIndex < compactedIndex }
 
@@ -158,7 +160,7 @@ package struct RaftLog {
         entry.type = type
         entry.data = data
         entries.append(entry)
-        unappliedByteCount += Self.entryOverheadByteCount + (data?.count ?? 0)
+        pendingByteCount += Self.entryOverheadByteCount + (data?.count ?? 0)
         lastIndex = LogIndex(entry.index)
         return lastIndex
     }
@@ -170,14 +172,14 @@ package struct RaftLog {
         let kept = LogIndex(first.index - 1)
         assertAlways(
             kept >= committedIndex && kept <= lastIndex, "committed entries are not replaced, and the log has no gaps")
-        unappliedByteCount -= memory(after: kept, through: lastIndex)
+        pendingByteCount -= memory(after: kept, through: lastIndex)
         entries.removeLast(Int(lastIndex.rawValue - kept.rawValue))
         if kept < offeredIndex { noteReplacement(behind: kept) }
         syncedIndex = min(syncedIndex, kept)
         offeredIndex = min(offeredIndex, kept)
         entries.append(contentsOf: new)
         lastIndex = LogIndex(kept.rawValue + UInt64(new.count))
-        unappliedByteCount += memory(after: kept, through: lastIndex)
+        pendingByteCount += memory(after: kept, through: lastIndex)
     }
 
     /// Replaces the log with an accepted snapshot. The entry of the snapshot is committed.
@@ -186,7 +188,7 @@ package struct RaftLog {
         let kept = LogIndex(index.rawValue - 1)
         noteReplacement(behind: kept)
         entries = EntryBuffer([])
-        unappliedByteCount = 0
+        pendingByteCount = 0
         lastIndex = index
         compactedIndex = index
         compactedTerm = term
@@ -232,7 +234,9 @@ package struct RaftLog {
         replacements.removeAll { $0.round < round }
         // `kept` increases, so the first is the smallest.
         let reached = min(index, offeredIndex, replacements.first?.kept ?? index)
+        let previous = compactableIndex
         syncedIndex = max(syncedIndex, reached)
+        pendingByteCount -= memory(after: previous, through: compactableIndex)
     }
 
     mutating func commit(through index: LogIndex) {
@@ -261,9 +265,10 @@ package struct RaftLog {
     ///   commit index.
     package mutating func markApplied(through index: LogIndex) {
         assertAlways(index >= appliedIndex && index <= committedIndex, "only committed entries are applied, in order")
-        unappliedByteCount -= memory(after: appliedIndex, through: index)
-        assertAlways(index < lastIndex || unappliedByteCount == 0, "only entries that are not applied are counted")
+        let previous = compactableIndex
         appliedIndex = index
+        pendingByteCount -= memory(after: previous, through: compactableIndex)
+        assertAlways(compactableIndex < lastIndex || pendingByteCount == 0, "only pending entries are counted")
         releasedIndex = max(releasedIndex, index)
     }
 

@@ -86,6 +86,8 @@ package final class Admission {
     static let callByteCount = 4096
     /// Number of bytes from which on a request that reads them is a list.
     private static let listByteCount = 256 << 10
+    /// The writes of five members must fit into the leader's log, which drops forwarded proposals when it is full.
+    private static let logShareCount = 6
     private static let maxWaitNanoseconds: UInt64 = 30_000_000_000
     private static let reportNanoseconds: UInt64 = 1_000_000_000
 
@@ -94,6 +96,7 @@ package final class Admission {
     /// By `CallID.arrayIndex`.
     private var running: [RunningRequest?] = []
     private let proposedByteCount: () -> Int
+    private let maxProposedByteCount: Int
     private let report: (_ client: String, _ totalCount: Int) -> Void
     /// Earliest time of the next report, in nanoseconds of the monotonic clock.
     private var nextReport: UInt64 = 0
@@ -101,12 +104,17 @@ package final class Admission {
 
     /// - Parameters:
     ///   - capacity: Total cost of the running lists, from which the other limits are derived.
+    ///   - logByteCount: Memory in bytes of the pending entries from which on Raft's log is full.
     ///   - proposedByteCount: Returns the size of the pending proposals of writes in bytes.
     ///   - report: Receives the client of a rejected request, at most once per second.
-    init(capacity: Int, proposedByteCount: @escaping () -> Int, report: @escaping (String, Int) -> Void) {
+    init(
+        capacity: Int, logByteCount: Int = .max, proposedByteCount: @escaping () -> Int,
+        report: @escaping (String, Int) -> Void
+    ) {
         self.proposedByteCount = proposedByteCount
         self.report = report
         lanes = Kind.allCases.map { Lane($0, memberCapacity: capacity) }
+        maxProposedByteCount = max(1, min(lanes[Kind.write.rawValue].capacity, logByteCount / Self.logShareCount))
     }
 
     package var waitingCount: Int { lanes.indices.reduce(0) { $0 + lanes[$1].queue.count } }
@@ -114,7 +122,7 @@ package final class Admission {
 
     /// A cancelled write is no longer running, but its proposal needs memory until it is applied.
     private func hasRoom(in lane: Int) -> Bool {
-        lanes[lane].hasRoom && (lane != Kind.write.rawValue || proposedByteCount() < lanes[lane].capacity)
+        lanes[lane].hasRoom && (lane != Kind.write.rawValue || proposedByteCount() < maxProposedByteCount)
     }
 
     private func isRunning(_ call: CallID) -> Bool {

@@ -90,7 +90,7 @@ package final class ClientProposals {
         guard case .txn(let request) = operation else { return nil }
         let room = maxRewrittenByteCount - request.rewrittenByteCount(state.mvcc.recordByteCount)
         if room < 0 { return .requestTooLarge }
-        return room < state.raft.log.unappliedByteCount && mayHaveTooLargeChanges(operation) ? .tooManyRequests : nil
+        return room < state.raft.log.pendingByteCount && mayHaveTooLargeChanges(operation) ? .tooManyRequests : nil
     }
 
     private func isPermitted(_ operation: RaftOperation, _ sender: Sender) -> Bool {

@@ -96,7 +96,7 @@ struct NodeOpening {
         notes += voteNotes(memberID, applier.cluster.confState)
         var raftSettings = RaftSettings(seed: memberID.rawValue ^ UInt64(bitPattern: unixNanoseconds))
         raftSettings.electionTicks = settings.electionTickCount
-        raftSettings.maxUnappliedByteCount = settings.maxUnappliedByteCount
+        raftSettings.maxPendingByteCount = settings.maxPendingLogByteCount
         let raft = Raft(
             id: memberID, hardState: log.hardState, configuration: applier.cluster.confState, log: raftLog,
             settings: raftSettings)

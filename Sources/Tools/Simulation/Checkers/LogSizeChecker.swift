@@ -5,25 +5,26 @@ internal import Raft
 
 /// Checks that the full log of one process does not grow:
 ///
-/// 1. A leader appends no request once the data that it has not applied reaches twice the limit.
+/// 1. A leader appends no request once the data that it has not applied or synced reaches twice the limit.
 /// 2. A follower accepts no entry while it applies none because of its store, and this data reaches the limit.
 struct LogSizeChecker {
     /// The log at the previous check.
     private var last = (index: LogIndex.zero, term: Term.zero)
-    /// The last applied entry at the previous check, if applying was paused.
+    /// The last applied entry at the previous check, if applying was paused or a snapshot was being installed.
     private var pausedIndex: LogIndex?
 
     mutating func check(_ node: Node) throws(SimulationFailure) {
         let (previous, previousPause) = (last, pausedIndex)
         last = (node.raft.log.lastIndex, node.raft.log.lastTerm)
-        pausedIndex = node.raft.log.isApplyPaused ? node.raft.log.appliedIndex : nil
-        guard last.index > previous.index, previous.index > node.raft.log.appliedIndex else { return }
+        pausedIndex = node.raft.log.isApplyPaused || node.raft.log.isInstalling ? node.raft.log.appliedIndex : nil
+        guard last.index > previous.index else { return }
         let log = node.raft.log
-        guard !log.isInstalling, log.term(at: previous.index) == previous.term else { return }
-        let byteCount = log.entries(after: log.appliedIndex, through: previous.index).reduce(0) {
+        let done = max(log.compactedIndex, min(log.appliedIndex, log.syncedIndex))
+        guard previous.index > done, log.term(at: previous.index) == previous.term else { return }
+        let byteCount = log.entries(after: done, through: previous.index).reduce(0) {
             $0 + ($1.data?.count ?? 0)
         }
-        let limit = node.settings.maxUnappliedByteCount
+        let limit = node.settings.maxPendingLogByteCount
         let isViolated =
             if node.raft.role == .leader {
                 byteCount / 2 >= limit
@@ -34,7 +35,7 @@ struct LogSizeChecker {
                 byteCount >= limit && pausedIndex != nil && pausedIndex == previousPause
             }
         guard !isViolated else {
-            throw SimulationFailure("\(node.memberID) extends a log with \(byteCount) bytes that it has not applied")
+            throw SimulationFailure("\(node.memberID) extends a log with \(byteCount) pending bytes")
         }
     }
 }

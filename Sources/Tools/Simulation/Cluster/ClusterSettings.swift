@@ -62,8 +62,8 @@ package struct ClusterSettings: Equatable, Sendable {
     package var leaseCheckpointNanoseconds: UInt64 = 0
     /// Size of uncommitted changes that starts a commit of the store, in bytes.
     package var commitByteCount = 64 << 20
-    /// Memory of the entries that are not applied yet from which on a log is full, in bytes.
-    package var unappliedByteCount = 1 << 30
+    /// Memory of the entries that are not yet applied or synced from which on a log is full, in bytes.
+    package var pendingLogByteCount = 1 << 30
     /// Backend quota in bytes; 0 for the default, which no run reaches.
     package var quotaByteCount = 0
     /// Number of revisions that members keep when they manage their space themselves; 0 if only the operator does.
@@ -133,7 +133,7 @@ package struct ClusterSettings: Equatable, Sendable {
         // With very little memory, a slow disk fills the backend and then the log.
         if commitByteCount < 25_000 {
             commitByteCount = 100 + entropy.below(1000)
-            unappliedByteCount = 2000 + entropy.below(10_000)
+            pendingLogByteCount = 2000 + entropy.below(10_000)
         }
     }
 
@@ -204,7 +204,7 @@ package struct ClusterSettings: Equatable, Sendable {
         settings.persistsLeaseCheckpoints = leaseCheckpointNanoseconds > 0
         if leaseCheckpointNanoseconds > 0 { settings.leaseCheckpointIntervalNanoseconds = leaseCheckpointNanoseconds }
         settings.commitByteCount = commitByteCount
-        settings.maxUnappliedByteCount = unappliedByteCount
+        settings.maxPendingLogByteCount = pendingLogByteCount
         settings.quotaByteCount = Int64(quotaByteCount)
         if spaceRetention > 0 {
             settings.space.retainedRevisionCount = Int64(spaceRetention)

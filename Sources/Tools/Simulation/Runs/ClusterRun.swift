@@ -150,7 +150,7 @@ extension ClusterSettings: DrawnSettings {
             .init("learners", \.maxLearnerCount),
             .init("change-bias", \.changeBias),
             .init("commit-bytes", \.commitByteCount),
-            .init("unapplied-bytes", \.unappliedByteCount),
+            .init("pending-log-bytes", \.pendingLogByteCount),
             .init("quota-bytes", \.quotaByteCount),
             .init("space-retention", \.spaceRetention),
             .init("lease-checkpoint-nanoseconds", \.leaseCheckpointNanoseconds),
