@@ -23,7 +23,7 @@ struct DurableMemory {
 /// rule 7 and contain the state that was durable before.
 enum RestartAudit {
     /// - Parameters:
-    ///   - member: The started member. It must not have written anything yet.
+    ///   - member: The started member. It must not have run a job yet.
     ///   - before: The state that was durable before; nil if it is not known.
     static func check(
         _ member: SimulatedMember, _ settings: NodeSettings, before: DurableMemory? = nil
@@ -41,10 +41,13 @@ enum RestartAudit {
         }
         let start = log.validSnapshots.last { $0.index <= store.appliedIndex } ?? WALSnapshot()
         try checkOrder(store, log, start)
-        // Entries applied after the snapshot may already be missing in memory.
-        guard node.raft.log.compactedIndex.rawValue >= start.index else {
-            throw SimulationFailure(
-                "the log is read from \(node.raft.log.compactedIndex), its snapshot is at \(start.index)")
+        // Entries applied after the snapshot may already be missing in memory. A start that has committed entries may
+        // have moved the store past a later snapshot.
+        let (first, earlierFile) = (node.raft.log.compactedIndex.rawValue, member.storeBeforeStart.take())
+        if first < start.index, let bytes = earlierFile?.bytes,
+            let earlier = try? StoreFileAudit(bytes, byteCount: bytes.count), earlier.appliedIndex >= start.index
+        {
+            throw SimulationFailure("the log is read from \(first), its snapshot is at \(start.index)")
         }
         if let before { try check(node, against: before) }
     }

@@ -55,6 +55,8 @@ final class SimulatedMember {
     /// True until the member stops or exits.
     var isRunning: Bool { stopError == nil && !isExiting }
     var acceptsCalls: Bool { !transport.isDraining }
+    /// The backend file before the start, which can commit to it; nil if there was none, or after the audit.
+    var storeBeforeStart: SimulatedDisk.KeptContents?
     var shutdown = ShutdownChecker()
     var logSize = LogSizeChecker()
 
@@ -70,6 +72,7 @@ final class SimulatedMember {
         self.disk = disk
         self.clock = clock
         self.settings = settings
+        storeBeforeStart = disk.kept(settings.storePath)
         clock.advance(nanoseconds: Self.startNanoseconds)
         let opened = try Node.open(
             disk: disk, settings: settings, monotonicNanoseconds: clock.monotonicNanoseconds(),
