@@ -84,7 +84,7 @@ package struct CanaryHunt: Sendable {
             case .watchersSkipInstalledChanges, .watchersRepeatInstalledChanges:
                 Self(.cluster, 10, "\(Self.manySnapshots),watches=5")
             case .waitingRevocationsIgnored:
-                Self(.cluster, 30, "\(Self.slowFollowers),commit-bytes=200,value-bytes=2000")
+                Self(.cluster, 60, "\(Self.slowFollowers),commit-bytes=200,value-bytes=2000")
             case .leaseRevokeByStaleLeader, .staleLeadersRevokeLeases: Self(.cluster, 20)
             case .leaseKeysOutdated: Self(.cluster, 60, Self.slowFollowers)
             case .expiredLeaseRenewed: Self(.cluster, 30, "leases=100,clients=10,sync-nanoseconds=30000000")
