@@ -155,4 +155,45 @@ import Testing
             try copy.read(offset: 0, count: copy.byteCount)
         }
     }
+
+    /// The survey releases the mapped pages from time to time, while it still refers to keys in them.
+    @Test func aSurveyOfALargeFileVisitsAllRecords() throws {
+        let file = try BoltFile.open(disk: disk, path: path, settings: smallSettings)
+        let changes = (0..<20 as Range<UInt8>).map {
+            BoltChange(key: [$0], value: Bytes(repeating: $0, count: 1 << 20))
+        }
+        try file.commit([BoltBucketChanges(bucket: a, changes: changes)])
+        file.close()
+        let inspection = try BoltInspection(disk: disk, path: path)
+        defer { inspection.close() }
+        var records: [Bytes] = []
+        let problems = inspection.survey { _, key, value in records += [Bytes(copying: key), Bytes(copying: value)] }
+        let isComplete = records == changes.flatMap { [$0.key, $0.value ?? []] }
+        #expect(problems.isEmpty && isComplete)
+    }
+
+    /// Packing the empty leaves would create a leaf without a first key for its parent.
+    @Test func aDefragmentationKeepsAFileWithEmptyLeavesValid() throws {
+        var branch = Bytes(pageHeader: PageID(4), flags: .branch, count: 3, overflow: 0)
+        for (position, child) in [(48, 5), (33, 6), (18, 7)] as [(UInt32, UInt64)] {
+            branch.append(number32: position)
+            branch.append(number32: 1)
+            branch.append(number64: child)
+        }
+        let value = Bytes(repeating: 1, count: 900)
+        let empty = (6...11).map { Bytes(pageHeader: PageID($0), flags: .leaf, count: 0, overflow: 0) }
+        var freeList = Bytes(pageHeader: PageID(2), flags: .freeList, count: 4, overflow: 0)
+        for page in UInt64(8)...11 { freeList.append(number64: page) }
+        place(
+            freeList: freeList,
+            [
+                leaf(3, key: a, value: bucketHeader(root: 4), isBucket: true), branch + a + b + c,
+                leaf(5, key: a, value: value, isBucket: false),
+            ] + empty)
+        let file = try open()
+        defer { file.close() }
+        try file.check()
+        try file.defragment()
+        #expect(try file.contents() == [a: [a: value]])
+    }
 }

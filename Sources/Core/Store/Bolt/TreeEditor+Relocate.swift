@@ -184,8 +184,10 @@ extension TreeEditor {
         }
     }
 
+    /// Returns whether a leaf may be packed. Empty leaves could result in a node without a first key for its parent.
     private func isThin(_ page: Page, _ relocation: Relocation) -> Bool {
-        relocation.packs && page.overflow == 0 && page.usedByteCount < pages.pageSizeByteCount * Self.thinPercent / 100
+        relocation.packs && page.overflow == 0 && page.count > 0
+            && page.usedByteCount < pages.pageSizeByteCount * Self.thinPercent / 100
     }
 
     /// Merges thin leaves into one node, which is later split into full pages, if this reduces the number of pages.

@@ -105,23 +105,12 @@ extension TreeEditor {
     }
 
     private func written(_ node: Node, _ writer: inout PageWriter) -> [NodeItem] {
-        // An empty leaf is the root of its tree. It has no first key for a parent.
-        guard !node.items.isEmpty else {
-            let page = writer.write(isLeaf: node.isLeaf, items: [], changes: changes)
-            return [NodeItem(onlyPage: page)]
-        }
+        // An empty child is removed, an empty bucket is stored inline, and the root of the file never loses a bucket.
+        assertAlways(!node.items.isEmpty, "a written node has a first key for its parent")
         return node.parts(pageSizeByteCount: pages.pageSizeByteCount, fillPercent: node.fillPercent ?? fillPercent)
             .map { part in
                 let page = writer.write(isLeaf: node.isLeaf, items: node.items[part], changes: changes)
                 return NodeItem(first: node.items[part.lowerBound], page: page)
             }
-    }
-}
-
-extension NodeItem {
-    /// Creates an item without a key for the only page of a tree.
-    fileprivate init(onlyPage page: UInt64) {
-        self.init(0, key: [], value: [], isBucket: false)
-        child = page
     }
 }
