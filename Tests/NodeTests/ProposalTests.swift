@@ -264,4 +264,36 @@ import Testing
         let ids = (1...1000).map { _ in member.node.leases.nextID() }
         #expect(Set(ids).count == 1000 && ids.allSatisfy { $0.rawValue > 0 })
     }
+
+    /// The member receives the later term and the write in the same round of its loop.
+    @Test func aHeldProposalOutlastsTheLossOfTheLeader() throws {
+        let member = try TestMember.ready()
+        var message = RaftMessage()
+        (message.type, message.from, message.to) = (.vote, 7, member.node.memberID.rawValue)
+        message.term = member.node.raft.term.rawValue + 1
+        message.context = Bytes(text: "CampaignTransfer")
+        member.node.receive(message)
+        let token = member.put("a")
+        member.settle()
+        try #require(member.node.raft.leader == .none && !member.hasResponse(token))
+        member.node.start()
+        member.pump()
+        member.settle()
+        #expect(try member.reply(to: token)?.get().revision == 2)
+    }
+
+    @Test func heldProposalsThatExceedTheLogAreRejected() throws {
+        var settings = TestMember.settings
+        settings.maxPendingLogByteCount = 2000
+        // A later time prevents the request IDs of the previous process.
+        let clock = SimulatedClock(unixNanoseconds: 1_800_000_000_000_000_000)
+        let member = try TestMember(
+            disk: TestMember.ready().crashed(), clock: clock, settings: settings, isStarted: false)
+        let tokens = (0..<2).map { member.put("\($0)", Bytes(repeating: 0, count: 5000)) }
+        member.node.start()
+        member.pump()
+        member.settle()
+        #expect(try member.reply(to: tokens[0])?.get().revision == 2)
+        #expect(member.reply(to: tokens[1]) == .failure(.tooManyRequests) && member.node.mvcc.currentRevision == 2)
+    }
 }

@@ -196,9 +196,6 @@ package final class Proposals: Component {
         for proposal in proposals where pending.contains(proposal.requestID) {
             do throws(Raft.ProposalError) {
                 _ = try state.raft.propose(type: .normal, data: proposal.data)
-            } catch .noLeader {
-                held.append(proposal)
-                heldByteCount += proposal.data.count
             } catch {
                 complete(proposal.requestID, .failure(countFailure(error)))
             }

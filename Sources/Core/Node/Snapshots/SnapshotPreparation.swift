@@ -107,7 +107,7 @@ package struct SnapshotPreparation: Sendable {
     /// Returns the contents of the file. Throws an error if they do not match the message.
     private func check(_ store: Store) throws(NodeError) -> SnapshotContents {
         guard let metadata = message.snapshot?.metadata, metadata.index > 0 else {
-            throw .inconsistent("the message has no snapshot")
+            unreachable("only a snapshot beyond the commit index is prepared")
         }
         let view = store.committedView()
         defer { store.release(view) }
