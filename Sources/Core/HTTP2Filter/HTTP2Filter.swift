@@ -41,8 +41,8 @@ package final class HTTP2Filter {
         /// Whether the stream counts in `FilterContext.silentCallCount`.
         var isSilent = false
         /// Whether the client has ended the stream, and whether the backend receives no further data.
-        var isEndedByClient = false
-        var isInputClosed = false
+        var isEndedByClient: Bool
+        var isInputClosed: Bool
         /// Whether the client has received the first header block of a call's response.
         var hasResponseHead = false
         var framing: MessageFraming

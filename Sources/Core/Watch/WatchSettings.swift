@@ -52,13 +52,13 @@ package struct WatchSettings: Equatable, Sendable {
 
 /// Metrics of the watches.
 package struct WatchCounters: Equatable, Sendable {
-    package var streamCount = 0
+    package var streamCount: Int
     /// Number of watches that were created and not canceled.
-    package var watcherCount = 0
+    package var watcherCount: Int
     /// Number of watches that are catching up with history.
-    package var slowWatcherCount = 0
+    package var slowWatcherCount: Int
     /// Number of events in memory that a watch may not have received yet.
-    package var pendingEventCount = 0
+    package var pendingEventCount: Int
     /// Number of events sent. An event sent to several watches counts several times.
-    package var sentEventCount: UInt64 = 0
+    package var sentEventCount: UInt64
 }

@@ -37,7 +37,7 @@ private final class Responses: Sendable {
     private let api: MonitoringAPI
     private let responses = Responses()
 
-    init() { api = MonitoringAPI(member: member) { _ in { [] } } }
+    init() { api = MonitoringAPI(member: member, variables: { [] }, scrape: { _ in { [] } }) }
 
     private func get(_ target: String, _ other: MonitoringAPI? = nil) throws {
         let responses = responses
@@ -144,7 +144,7 @@ private final class Responses: Sendable {
     }
 
     @Test func metricsContainTheNumberOfScrapes() throws {
-        let api = MonitoringAPI(member: member) { counts in
+        let api = MonitoringAPI(member: member, variables: Array.init) { counts in
             let scrapeCount = counts.scrapeCount
             return { [.counter("scrapes_total", "How often.", scrapeCount)] }
         }

@@ -109,7 +109,7 @@ final class AuditTrail {
 /// A record of the audit log: who sent which request, and its result. It contains no values, passwords or tokens.
 package struct AuditRecord: Equatable, Sendable {
     /// The sender and the request as JSON members.
-    var request: [JSONMember] = []
+    var request: [JSONMember]
     /// The result as JSON members.
     var result: [JSONMember] = []
 

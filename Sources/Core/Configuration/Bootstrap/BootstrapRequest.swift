@@ -43,7 +43,7 @@ package struct BootstrapLogLine: Sendable {
 
     package let level: Level
     package let message: String
-    package var fields: [String: String] = [:]
+    package var fields: [String: String]
     package var lists: [String: [String]] = [:]
 }
 

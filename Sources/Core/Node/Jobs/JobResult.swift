@@ -57,13 +57,13 @@ package struct LogTiming: Sendable {
 /// Timings of recording a snapshot.
 package struct SnapshotTiming: Sendable {
     /// Time to encode the contents.
-    package var encodingNanoseconds: UInt64 = 0
+    package var encodingNanoseconds: UInt64
     /// Time to write and sync the `.snap` file.
-    package var fileNanoseconds: UInt64 = 0
+    package var fileNanoseconds: UInt64
     /// Time to write the record to the log and sync it.
-    package var recordNanoseconds: UInt64 = 0
+    package var recordNanoseconds: UInt64
     /// Bytes written to the log since the start.
-    package var writtenByteCount: UInt64 = 0
+    package var writtenByteCount: UInt64
 }
 
 /// Timings of a commit to the backend.

@@ -31,7 +31,7 @@ package final class LeaseKeeper: Component {
         /// Time at which the client stops waiting, in nanoseconds of the monotonic clock.
         var deadline: UInt64
         /// Whether the request comes from another member, on behalf of its client.
-        var isForPeer = false
+        var isForPeer: Bool
         /// The client that requests keys; nil if no permission is needed.
         var reader: Sender?
     }

@@ -37,7 +37,7 @@ package final class MonitoringAPI {
     ///   - scrape: Captures the current state of all metrics, including the counts passed to it. The returned closure
     ///     creates the metrics from this state. It runs on the server's thread.
     package init(
-        member: any MonitoredMember, variables: @escaping @Sendable () -> [JSONMember] = { [] },
+        member: any MonitoredMember, variables: @escaping @Sendable () -> [JSONMember],
         scrape: @escaping (MonitoringCounts) -> @Sendable () -> [MetricFamily]
     ) {
         self.member = member
