@@ -54,6 +54,51 @@ import Testing
         _ = try #require(addUser()).get()
     }
 
+    /// Another member can sign a token after a change that this member has not applied yet.
+    @Test func aReadWithATokenOfALaterAuthRevisionIsRejected() throws {
+        try withAuthentication { member in
+            func read(at revision: UInt64) -> Result<EncodedResponse, EtcdError>? {
+                var request = RangeRequest()
+                (request.key, request.serializable) = (Bytes(text: "a"), true)
+                let token = member.token()
+                member.node.reads.range(request, from: .user(AuthStore.root, authRevision: revision), token)
+                member.pump()
+                return member.reply(to: token)
+            }
+            let revision = member.node.applier.auth.revision
+            let response = try #require(read(at: revision)).get()
+            #expect(response.revision == 2)
+            #expect(read(at: revision + 1) == .failure(.authOldRevision))
+        }
+    }
+
+    /// Before etcd 3.5.3, a token ends with the index of its entry. Later releases use the index before it.
+    @Test(arguments: [("3.5.2", 0), ("3.5.3", 1)] as [(String, UInt64)])
+    func aTokenHasTheFormOfTheOldestMember(version: String, lag: UInt64) throws {
+        var settings = TestCluster.settings
+        settings.etcdVersion = .etcd35
+        let cluster = try TestCluster.ready(settings: settings)
+        defer { cluster.close() }
+        let leader = try cluster.theLeader()
+        for id in cluster.ids { cluster.versions[id] = "3.5.21" }
+        cluster.versions[try cluster.followers()[0].node.memberID] = version
+        var (user, request) = (AuthUserAddRequest(), AuthenticateRequest())
+        (user.name, user.password) = (Bytes(text: "new"), Bytes(text: "password"))
+        (request.name, request.password) = (user.name, user.password)
+        leader.node.users.add(user, from: .anonymous, leader.token())
+        cluster.advance(milliseconds: 100)
+        for member in cluster.up {
+            try KnownBugTests.addUsers(to: member.node.applier.auth)
+            try member.node.applier.auth.enable()
+        }
+        let call = leader.token()
+        leader.node.users.authenticate(request, call)
+        cluster.advance(milliseconds: 100)
+        let token = try AuthenticateResponse(decoding: #require(leader.reply(to: call)).get().body).token
+        #expect(token.text.hasSuffix(".\(leader.node.raft.log.appliedIndex.rawValue - lag)"))
+        for member in cluster.up { #expect(member.node.sender(token: token) == .user(user.name)) }
+    }
+
     @Test func invalidTokensAreLoggedOncePerSecond() throws {
         try withAuthentication { member in
             func counts(after requestCount: Int) -> [Int] {

@@ -65,6 +65,20 @@ import Testing
         #expect(try restore(.latest, disk) == 6)
     }
 
+    @Test func aSnapshotFromTheLeaderStartsANewSeries() throws {
+        let (member, writer) = (try member(), writer(disk))
+        run(member, writer, intervals: 2)
+        member.put("unsaved")
+        member.settle()
+        member.receive(try TestSnapshot(ahead: member) { $0.put("missed") })
+        member.settle()
+        try #require(member.installed.count == 1)
+        member.node.start()
+        run(member, writer, intervals: 1)
+        #expect(try BackupSeries.all(in: "/backups", disk).map(\.manifests.first?.revision) == [2, 6])
+        #expect(try restore(.latest, disk) == 6)
+    }
+
     @Test func errorsAndPowerFailuresLoseNothingThatWasReportedAsSaved() throws {
         run(try member(), writer(disk), intervals: 8)
         for number in stride(from: 1, to: disk.operationCount, by: 3) {

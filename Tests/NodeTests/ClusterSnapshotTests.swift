@@ -44,6 +44,20 @@ import Watch
         return cluster.up.allSatisfy { $0.node.raft.log.appliedIndex == index }
     }
 
+    @Test func aLeaderWithAMalformedStoreStopsInsteadOfSendingIt() throws {
+        let (cluster, _) = try behind(1)
+        defer { cluster.close() }
+        let leader = try cluster.theLeader()
+        leader.node.store.put(.members, key: [1], value: [0xff])
+        try write(cluster, 1)
+        cluster.advance(milliseconds: 200)
+        let viewCount = leader.node.store.openViewCount
+        cluster.heal()
+        try cluster.advance(until: "the leader stops") { _ in !leader.stops.isEmpty }
+        #expect("\(leader.stops[0])".contains("malformed"))
+        #expect(cluster.snapshotCount == 0 && leader.node.store.openViewCount == viewCount)
+    }
+
     @Test func aMemberThatIsTooFarBehindReceivesASnapshot() throws {
         let (cluster, late) = try behind(1)
         defer { cluster.close() }

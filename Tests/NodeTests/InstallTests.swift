@@ -242,7 +242,7 @@ import Watch
     // MARK: Rejections
 
     enum Damage: CaseIterable {
-        case cutShort, metas, page, index, term, confState, members, noStore, missing, revision
+        case cutShort, metas, page, index, term, confState, members, memberRecords, noStore, missing, revision
     }
 
     @Test(arguments: Damage.allCases) func invalidSnapshotsAreRejectedWithoutDataLoss(damage: Damage) throws {
@@ -257,6 +257,7 @@ import Watch
         case .term: snapshot.message.snapshot?.metadata.term -= 1
         case .confState: snapshot.message.snapshot?.metadata.confState.voters.append(9)
         case .members: snapshot.bytes = try withoutMembers(snapshot.bytes)
+        case .memberRecords: snapshot.bytes = try changed(snapshot.bytes, .members, to: [0xff])
         case .noStore: snapshot.bytes = Bytes(text: "invalid")
         case .missing: break
         case .revision: snapshot.bytes = try withoutKeys(snapshot.bytes)
@@ -282,8 +283,8 @@ import Watch
         #expect(member.rejections.count == 1 && member.node.mvcc.currentRevision == sound.revision)
     }
 
-    /// Returns the file with an empty bucket.
-    private func changed(_ bytes: Bytes, _ bucket: Bucket) throws -> Bytes {
+    /// Returns the file with one value in all records of a bucket, or with an empty bucket.
+    private func changed(_ bytes: Bytes, _ bucket: Bucket, to value: Bytes? = nil) throws -> Bytes {
         let disk = SimulatedDisk()
         disk.placeDirectory("/data")
         disk.place(bytes, at: "/data/db")
@@ -294,7 +295,9 @@ import Watch
             keys.append(Bytes(copying: key))
             return true
         }
-        for key in keys { store.delete(bucket, key: key) }
+        for key in keys {
+            if let value { store.put(bucket, key: key, value: value) } else { store.delete(bucket, key: key) }
+        }
         store.freeze()
         var committer = try #require(store.beginCommit(syncedIndex: store.appliedIndex))
         store.finishCommit(try committer.run())

@@ -183,6 +183,28 @@ import Testing
         #expect(member.readyStreams == [second] && responses.admitMessage(on: second))
     }
 
+    @Test func aCancelledStreamNoLongerWaitsForTheBudget() throws {
+        let (member, _) = try memberWithUnreadLists()
+        let (responses, streams) = (member.node.responses, (0..<4).map { _ in member.token() })
+        let charge = responses.chargeMessage(Bytes(repeating: 0, count: 3000), on: member.token())
+        for stream in streams { #expect(!responses.admitMessage(on: stream)) }
+        for index in [0, 1, 3] { member.node.cancel(streams[index]) }
+        member.complete(.charge(charge, .released))
+        #expect(member.readyStreams == [streams[2]])
+    }
+
+    /// The gateway can report the length of its JSON before it receives the order to discard the response.
+    @Test func aDiscardedResponseIsNotChargedAgain() throws {
+        let (member, unread) = try memberWithUnreadLists()
+        member.advance(milliseconds: 7500)
+        _ = list(member)
+        member.settle()
+        try #require(member.discarded == [unread[0]])
+        let usedByteCount = member.node.responses.usedByteCount
+        member.complete(.charge(try #require(member.unsent?.first).response.charge, .resized(4000)))
+        #expect(member.node.responses.usedByteCount == usedByteCount && member.discarded == [unread[0]])
+    }
+
     @Test func aMessageThatStreamsShareIsChargedUntilTheLastOneReleasesIt() throws {
         let member = try member()
         let (responses, message) = (member.node.responses, Bytes(repeating: 0, count: 3000))

@@ -59,6 +59,17 @@ import Testing
         #expect(try slow.last?.response.get().keyCount == 1)
     }
 
+    @Test func aSlowRangeThatFailsIsReportedWithItsError() throws {
+        let member = try member()
+        member.node.measurements.slowApplyNanoseconds = 500_000
+        var request = RangeRequest()
+        (request.key, request.revision) = (Bytes(text: "a"), 1000)
+        member.node.reads.range(request, member.token())
+        member.pump()
+        let slow = member.events.compactMap { if case .slowRequest(let request) = $0 { request } else { nil } }
+        #expect(slow.map(\.response) == [.failure(.futureRev)])
+    }
+
     @Test func rangesAreTimedUntilTheirLastSlice() throws {
         let member = try member()
         _ = member.range("a")

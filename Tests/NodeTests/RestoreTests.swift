@@ -113,6 +113,8 @@ import Testing
             return
         }
         #expect(index > lastIndex)
+        let text = "the log ends at entry \(lastIndex), but this member has acknowledged entries up to \(index):"
+        #expect(cluster.member(id).stops[0].description.hasPrefix(text))
     }
 
     @Test func aMemberWithoutAVoteIsReported() throws {

@@ -10,6 +10,8 @@ import Store
 /// log. The `meta` bucket keeps the old cluster's `confState` (etcd v3.6 `etcdutl/snapshot/v3_snapshot.go`).
 struct RestoredDirectory {
     let members: ClusterBootstrap
+    /// False if only the `.snap` file contains the configuration, as with etcd 3.4.
+    var recordsConfiguration = true
 
     init(names: [String]) {
         members = ClusterBootstrap(
@@ -41,7 +43,9 @@ struct RestoredDirectory {
         state.commit = UInt64(members.entries.count)
         try writer.append(state: state, entries: members.entries)
         try SnapshotDirectory(disk: disk, path: "/data/member/snap").save(contents.raftSnapshot)
-        try writer.saveSnapshot(contents.record)
+        var record = contents.record
+        if !recordsConfiguration { record.confState = nil }
+        try writer.saveSnapshot(record)
         writer.close()
         return disk
     }

@@ -39,12 +39,12 @@ import Testing
         #expect(member.rejections.isEmpty && member.node.applier.cluster.confState.learners.count == 1)
     }
 
-    /// The members in a file of etcd 3.5 are unreliable, and its message lacks the last changes.
-    @Test(arguments: [true, false]) func memberChangesOfEtcd35ComeFromTheNextAppend(isSent: Bool) throws {
+    /// Returns a member of version 3.5, a snapshot whose message lacks the addition of a learner, and the append with
+    /// that entry. The members in a file of etcd 3.5 are unreliable.
+    private func etcd35() throws -> (member: TestMember, snapshot: TestSnapshot, append: RaftMessage) {
         var settings = TestMember.settings
         settings.etcdVersion = .etcd35
         let member = try TestMember.ready(settings: settings)
-        defer { member.close() }
         var append = RaftMessage()
         var snapshot = try TestSnapshot(ahead: member, settings: settings) { future in
             write(future)
@@ -56,12 +56,18 @@ import Testing
         let own = V2StoreMember(id: member.node.memberID, peerURLs: [Bytes(text: "http://moved:1")])
         snapshot.message.snapshot?.data = V2StoreMembership(members: [own]).encoded()
         snapshot.message.snapshot?.metadata.confState.learners = []
-        member.receive(snapshot)
-        member.settle()
-        #expect(member.installed.isEmpty && member.rejections.isEmpty)
         let announcement = snapshot.message
         (append.type, append.from, append.to) = (.app, announcement.from, announcement.to)
         (append.term, append.index) = (announcement.term, snapshot.index.rawValue)
+        return (member, snapshot, append)
+    }
+
+    @Test(arguments: [true, false]) func memberChangesOfEtcd35ComeFromTheNextAppend(isSent: Bool) throws {
+        let (member, snapshot, append) = try etcd35()
+        defer { member.close() }
+        member.receive(snapshot)
+        member.settle()
+        #expect(member.installed.isEmpty && member.rejections.isEmpty)
         if isSent { member.node.receive(append) } else { member.advance(milliseconds: 2000) }
         member.pump()
         member.settle()
@@ -69,6 +75,32 @@ import Testing
         #expect((urls == ["http://moved:1", "http://127.0.0.1:1"]) == isSent)
         #expect(member.node.raft.configuration.learners.count == (isSent ? 1 : 0))
         #expect(member.rejections.count == (isSent ? 0 : 1) && !member.node.snapshotInstaller.isInstalling)
+    }
+
+    enum Defect: String, CaseIterable {
+        case v2Keys = "the last snapshot contains keys of the v2 API"
+        case v2Request = "v2"
+        case missingVoter = "other members than its configuration"
+    }
+
+    @Test(arguments: Defect.allCases) func anInvalidSnapshotOfEtcd35IsRejected(defect: Defect) throws {
+        var (member, snapshot, append) = try etcd35()
+        defer { member.close() }
+        switch defect {
+        case .v2Keys:
+            snapshot.message.snapshot?.data = Bytes(
+                text: #"{"Root":{"Children":{"0":{"Children":{}},"1":{"Children":{"key":{"Value":"v"}}}}}}"#)
+        case .v2Request: (append.entries[0].type, append.entries[0].data) = (.normal, .v2ClientRequest)
+        case .missingVoter: snapshot.message.snapshot?.metadata.confState.voters = [9]
+        }
+        member.receive(snapshot)
+        member.settle()
+        member.node.receive(append)
+        member.pump()
+        member.settle()
+        #expect(member.rejections.map { $0.contains(defect.rawValue) } == [true])
+        #expect(member.installed.isEmpty && member.stops.isEmpty && member.node.mvcc.currentRevision == 1)
+        #expect(try member.snapshotFiles().allSatisfy { !$0.contains(".snap.db") })
     }
 
     /// The second snapshot has the final name of the first one's file.

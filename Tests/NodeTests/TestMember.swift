@@ -53,6 +53,7 @@ final class TestMember {
     /// Called with each effect that the node returns.
     var onEffect: ((NodeEffect) -> Void)?
     private var nextToken: UInt64 = 1
+    private var entropy = SeededEntropy(seed: 1)
 
     static var settings: NodeSettings {
         var settings = NodeSettings(dataDirectory: "/data")
@@ -104,7 +105,7 @@ final class TestMember {
                 commitJob = job
             case .read(let job): readJobs.append(job)
             case .backup(let job): backupJobs.append(job)
-            case .hashPassword: Issue.record("no test sends a password")
+            case .hashPassword(let job): node.complete(job.run(hasher: SimulatedPasswordHasher(), entropy: &entropy))
             case .install(.prepare(let preparation)): preparations.append(preparation)
             case .install(.dispose(let disposal)): disposals.append(disposal)
             case .install(let job): node.complete(job.run(disk: disk))

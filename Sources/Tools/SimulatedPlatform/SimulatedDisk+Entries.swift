@@ -54,7 +54,7 @@ extension SimulatedDisk {
         try beginWhole(.status, path: path)
         switch node(at: path) {
         case nil: return nil
-        case .directory: return DiskEntryStatus(isDirectory: true, byteCount: 0, permissions: 0o700)
+        case .directory: return DiskEntryStatus(isDirectory: true, byteCount: 0, permissions: directoryPermissions)
         case .file(let file):
             return DiskEntryStatus(
                 isDirectory: false, byteCount: file.live.byteCount, permissions: file.permissions)

@@ -61,6 +61,10 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
     package var beforeOperation: ((_ number: Int, _ operation: DiskOperation) -> Void)?
     /// Capacity in bytes; nil for no limit.
     package var capacityByteCount: Int?
+    /// Permission bits that `status` reports for all directories.
+    package var directoryPermissions: UInt16 = 0o700
+    /// Maximum size of a mapping in bytes, as with `ulimit -v`.
+    package var addressSpaceByteCount = Int.max
     /// Space occupied by files, in bytes. Each file occupies whole pages of 4096 bytes.
     package private(set) var usedByteCount = 0
     /// True after a power failure.

@@ -131,6 +131,7 @@ final class SimulatedFile: DiskFile, @unchecked Sendable {
     func map(reservedByteCount: Int) throws(DiskError) -> FileMapping {
         try beginWhole(.map, reservedByteCount)
         try require(reservedByteCount > 0, .map)
+        let reservedByteCount = min(reservedByteCount, disk.addressSpaceByteCount)
         let reserved = min(reservedByteCount, SimulatedFile.byteCountLimit)
         guard let mapping = SimulatedMapping(reservedByteCount: reserved) else { throw failure(.other(ENOMEM), .map) }
         node.attach(mapping)
