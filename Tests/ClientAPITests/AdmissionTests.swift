@@ -32,6 +32,9 @@ import Testing
             admission.end(request.call)
         }
         #expect(order == [11, 12, 1, 13, 14, 2, 15, 16, 3])
+        #expect(admission.runningCost > 0)
+        for index in UInt32(30)...32 { admission.end(call(index)) }
+        #expect(admission.runningCost == 0)
     }
 
     /// The limit is a quarter of the capacity, or a sixth of the log.

@@ -1,6 +1,8 @@
 import EtcdMessages
 import GRPCCore
+import Node
 import Primitives
+import Raft
 import Synchronization
 import Testing
 
@@ -65,6 +67,22 @@ import Testing
                     #"KV/Put","remote":"127.0.0.1:49152","user":"owner","keys":[{"key":"other","access":"write"}],"code":"permissionDenied","error":"etcdserver: permission denied"}"#,
                     #"KV/Put","remote":"127.0.0.1:49152","keys":[{"key_base64":"/w==","access":"write"}],"code":"invalidArgument","error":"etcdserver: user name is empty"}"#,
                 ])
+        }
+    }
+
+    /// The user is unknown until the member applies the entry that creates the token.
+    @Test func aRequestThatArrivesBeforeItsTokenIsRecordedWithItsUser() throws {
+        try TestMember.with(services: records.settings) { member in
+            try member.enableAuthentication()
+            let call = member.client.startUnary(
+                "/etcdserverpb.KV/Put", message: put(Bytes(text: "key")).encoded(),
+                metadata: [GRPCMetadataEntry("token", "early.\(member.node.raft.log.appliedIndex.rawValue)")])
+            member.runUntilIdle()
+            var entry = InternalAuthenticateRequest()
+            (entry.name, entry.simpleToken) = (Bytes(text: "owner"), Bytes(text: "early"))
+            member.node.proposals.propose(Proposal(.authenticate, entry), RequestToken(.lock, 1))
+            _ = try member.result(of: call).get()
+            #expect(records.take().last?.contains(#""user":"owner","code":"ok""#) == true)
         }
     }
 

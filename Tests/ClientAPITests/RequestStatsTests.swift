@@ -212,6 +212,11 @@ import Testing
         request.authUserAdd?.password = Bytes(text: "secret")
         request.authUserAdd?.hashedPassword = Bytes(text: "secret")
         #expect(RequestText.text(ofEntry: request.encoded()) == header + #"auth_user_add:<name:"root" > "#)
+        request.authUserAdd?.options = UserAddOptions()
+        request.authUserAdd?.options?.noPassword = true
+        #expect(
+            RequestText.text(ofEntry: request.encoded())
+                == header + #"auth_user_add:<name:"root" options:<no_password:true > > "#)
     }
 
     @Test func aSlowRequestIsReportedWithTheSizeOfItsLargeResponse() throws {

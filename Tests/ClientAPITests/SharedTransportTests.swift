@@ -55,6 +55,7 @@ import Testing
         }
         #expect(handler.calls.map { shared.metadata($0, "token")?.text } == senders.map(\.token))
         #expect(handler.calls.map(shared.commonName) == senders.map(\.name))
+        #expect(handler.calls.allSatisfy { shared.peer($0) == "ipv4:127.0.0.1:49152" })
         for (number, call) in handler.calls.enumerated() {
             shared.respond(to: call, prefix: RawSpan(), body: [UInt8(number)])
         }

@@ -64,13 +64,14 @@ final class TestMember {
     init(
         _ connection: Connection = .direct, quotaByteCount: Int64 = TestMember.quotaByteCount,
         tokenSigner: TokenSigner? = nil, services serviceSettings: EtcdServicesSettings = EtcdServicesSettings(),
-        prepare: (SimulatedDisk) throws -> Void = { _ in }
+        configure: (inout NodeSettings) -> Void = { _ in }, prepare: (SimulatedDisk) throws -> Void = { _ in }
     ) throws {
         try prepare(disk)
         var settings = NodeSettings(dataDirectory: "/data")
         settings.logSettings.segmentByteCount = 64_000
         settings.quotaByteCount = quotaByteCount
         settings.tokenSigner = tokenSigner
+        configure(&settings)
         let opened = try Node.open(
             disk: disk, settings: settings, monotonicNanoseconds: 0, unixNanoseconds: 1_700_000_000_000_000_000)
         writer = opened.writer

@@ -1,3 +1,4 @@
+import Apply
 import Auth
 import Environment
 import EtcdMessages
@@ -315,5 +316,15 @@ private final class ReadableTokenKey: TokenKey {
     func verifies(_ signature: Bytes, of text: Bytes) -> Bool {
         verificationCount.withLock { $0 += 1 }
         return signature == Bytes(text: "signed:\(text.count)")
+    }
+
+    @Test(arguments: [false, true]) func onlyVersion37RejectsANameThatIsNotUTF8(is37: Bool) throws {
+        let member = try TestMember(configure: { $0.etcdVersion = is37 ? .etcd37 : .etcd36 })
+        defer { member.close() }
+        member.start()
+        var role = AuthRoleAddRequest()
+        role.name = [0xff]
+        let error = try member.error("Auth/RoleAdd", role)
+        #expect(error.map { $0.message.hasSuffix("string field contains invalid UTF-8") } == (is37 ? true : nil))
     }
 }

@@ -127,6 +127,14 @@ import Testing
         #expect(hash?.status == 200 && hash?.body.isEmpty == false)
     }
 
+    @Test func theVariablesShowTheStateOfRaft() throws {
+        let environment = try TestEnvironment(NoCalls())
+        environment.settle()
+        let response = environment.response(to: HTTPRequest(method: "GET", path: "/debug/vars")) { .monitoring($0) }
+        #expect(
+            response?.body.text.contains(#""lead":"\#(environment.node.memberID)","raftState":"StateLeader""#) == true)
+    }
+
     /// The loop of the server sleeps that long.
     @Test func anIdleReplicaSleepsForMoreThanASecond() throws {
         let transport = NoCalls()

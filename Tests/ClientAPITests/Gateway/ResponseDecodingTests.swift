@@ -20,6 +20,11 @@ import Testing
         gateway.response(message.encoded(), try route(path)).body.text
     }
 
+    @Test func aMalformedMessageOfAStreamBecomesALineWithAnError() throws {
+        let line = gateway.chunk([0xff], try route("watch")).text
+        #expect(line.hasPrefix(#"{"error":{"code":13,"#) && line.hasSuffix("}\n"))
+    }
+
     @Test func keysAreBase64AndNumbersAreText() throws {
         var keyValue = KeyValue()
         keyValue.key = [0, 255]

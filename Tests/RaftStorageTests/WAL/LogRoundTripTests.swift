@@ -296,4 +296,18 @@ import Testing
         writer.close()
         #expect(try WALReader.read(disk: disk, directory: directory).entries.last == entry(4, term: 2, [9]))
     }
+
+    /// A misdirected write can extend a file. Only the last segment may end with bytes that are not a record.
+    @Test func aCompletedSegmentEndsWithItsLastRecord() throws {
+        let disk = makeDisk()
+        let writer = try makeLog(disk, segmentByteCount: 4096)
+        let entries = [entry(1, term: 1, Bytes(repeating: 1, count: 5000)), entry(2, term: 1)]
+        try writer.append(state: hardState(term: 1), entries: [entries[0]])
+        try writer.tail.file.write(Bytes(repeating: 0xff, count: 100), at: writer.offset)
+        try writer.append(state: nil, entries: [entries[1]])
+        try writer.sync()
+        writer.close()
+        #expect(try segmentPaths(disk).count == 2)
+        #expect(try WALReader.read(disk: disk, directory: directory).entries == entries)
+    }
 }

@@ -157,6 +157,16 @@ import Testing
         #expect(timeToLive(.failure(.timeout)).hasPrefix("408 waiting for node to catch up"))
     }
 
+    @Test func theRenewalOfAnotherLeaseIsAnInvalidResponse() {
+        var renewed = LeaseKeepAliveResponse()
+        (renewed.id, renewed.ttl) = (3, 60)
+        func response(toRenewalOf id: Int64) throws -> PeerResponse {
+            try PeerRequest.Kind.renewLease(LeaseID(id)).result(status: 200, body: renewed.encoded()).get()
+        }
+        #expect(throws: Never.self) { try response(toRenewalOf: 3) }
+        #expect(throws: PeerRequestError.unreachable("invalid response")) { try response(toRenewalOf: 4) }
+    }
+
     @Test func onlyALeaderKnowsLeases() {
         #expect(renew(.failure(.notPrimary)) == "400 not a primary lessor\n")
         #expect(timeToLive(.failure(.notPrimary)) == "500 not a primary lessor\n")
