@@ -5,10 +5,11 @@ package final class RawListener {
     package let port: UInt16
     private let descriptor: Int32
 
-    package init() {
+    /// - Parameter isListening: False to refuse connections until `startListening`.
+    package init(isListening: Bool = true) {
         let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
         let result = Self.withAddress(port: 0) { bind(descriptor, $0, $1) }
-        precondition(result == 0 && listen(descriptor, 16) == 0, "cannot listen")
+        precondition(result == 0 && (!isListening || listen(descriptor, 16) == 0), "cannot listen")
         var address = sockaddr_in()
         var byteCount = socklen_t(MemoryLayout<sockaddr_in>.size)
         withUnsafeMutablePointer(to: &address) {
@@ -17,6 +18,8 @@ package final class RawListener {
         port = UInt16(bigEndian: address.sin_port)
         self.descriptor = descriptor
     }
+
+    package func startListening() { precondition(listen(descriptor, 16) == 0, "cannot listen") }
 
     deinit { _ = Glibc.close(descriptor) }
 

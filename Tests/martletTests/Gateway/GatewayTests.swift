@@ -54,6 +54,17 @@ import Testing
         }
     }
 
+    @Test func inactiveMembersAreTriedAtOnceIfNoneIsActive() throws {
+        let member = RawListener(isListening: false)
+        let (gateway, port) = try gateway(to: [Self.unusedPort, member.port])
+        defer { try? gateway.close() }
+        #expect(RawConnection(port: port).isClosed())
+        member.startListening()
+        let client = RawConnection(port: port)
+        #expect(member.accept() != nil)
+        client.close()
+    }
+
     @Test func theConnectionClosesIfAllMembersAreUnreachable() throws {
         let port = Self.unusedPort
         let (gateway, gatewayPort) = try gateway(to: [port])

@@ -8,13 +8,13 @@ internal import Synchronization
 package final class Gateway: Sendable {
     /// A change of an endpoint's state.
     package enum Event: Sendable {
-        /// The endpoint cannot be reached, and gets no connections until a retry succeeds.
+        /// The endpoint cannot be reached, and gets no connections until a retry succeeds, unless all are inactive.
         case deactivated(GatewayEndpoint, reason: String)
         case retryFailed(GatewayEndpoint, reason: String)
         case activated(GatewayEndpoint)
     }
 
-    private struct NoActiveEndpoint: Error {}
+    private struct NoReachableEndpoint: Error {}
 
     private let group: MultiThreadedEventLoopGroup
     private let picker: Mutex<EndpointPicker>
@@ -72,13 +72,29 @@ package final class Gateway: Sendable {
     private func member(on loop: any EventLoop) -> EventLoopFuture<any Channel> {
         var generator = SystemRandomNumberGenerator()
         guard let endpoint = picker.withLock({ $0.next(using: &generator) }) else {
-            return loop.makeFailedFuture(NoActiveEndpoint())
+            return member(amongInactive: picker.withLock { $0.inactive }.sorted { $0.priority < $1.priority }, on: loop)
         }
         return dial(endpoint, on: loop).flatMapError { [self] error in
             picker.withLock { $0.setActive(endpoint, false) }
             report(.deactivated(endpoint, reason: Self.reason(error)))
             return member(on: loop)
         }
+    }
+
+    /// Returns a connection to the first of these endpoints that can be reached. If all endpoints are inactive, the
+    /// cause may have been local and short, such as a lack of file descriptors.
+    private func member(amongInactive endpoints: [GatewayEndpoint], on loop: any EventLoop) -> EventLoopFuture<
+        any Channel
+    > {
+        guard let endpoint = endpoints.first else { return loop.makeFailedFuture(NoReachableEndpoint()) }
+        let connection = dial(endpoint, on: loop)
+        connection.whenSuccess { [self] _ in activate(endpoint) }
+        return connection.flatMapError { [self] _ in member(amongInactive: Array(endpoints.dropFirst()), on: loop) }
+    }
+
+    private func activate(_ endpoint: GatewayEndpoint) {
+        picker.withLock { $0.setActive(endpoint, true) }
+        report(.activated(endpoint))
     }
 
     private func dial(_ endpoint: GatewayEndpoint, on loop: any EventLoop) -> EventLoopFuture<any Channel> {
@@ -96,8 +112,7 @@ package final class Gateway: Sendable {
                 switch result {
                 case .success(let channel):
                     channel.close(promise: nil)
-                    picker.withLock { $0.setActive(endpoint, true) }
-                    report(.activated(endpoint))
+                    activate(endpoint)
                 case .failure(let error): report(.retryFailed(endpoint, reason: Self.reason(error)))
                 }
             }
