@@ -41,15 +41,22 @@ enum RestartAudit {
         }
         let start = log.validSnapshots.last { $0.index <= store.appliedIndex } ?? WALSnapshot()
         try checkOrder(store, log, start)
-        // Entries applied after the snapshot may already be missing in memory. A start that has committed entries may
-        // have moved the store past a later snapshot.
+        // Entries applied after the snapshot may already be missing in memory.
         let (first, earlierFile) = (node.raft.log.compactedIndex.rawValue, member.storeBeforeStart.take())
-        if first < start.index, let bytes = earlierFile?.bytes,
-            let earlier = try? StoreFileAudit(bytes, byteCount: bytes.count), earlier.appliedIndex >= start.index
-        {
+        guard first >= start.index || mayHaveCommitted(past: start, from: earlierFile, settings) else {
             throw SimulationFailure("the log is read from \(first), its snapshot is at \(start.index)")
         }
         if let before { try check(node, against: before) }
+    }
+
+    /// Returns whether the start itself may have moved the store past a snapshot. Only a small backend is committed
+    /// during a start.
+    private static func mayHaveCommitted(
+        past snapshot: WALSnapshot, from earlierFile: SimulatedDisk.KeptContents?, _ settings: NodeSettings
+    ) -> Bool {
+        guard settings.commitByteCount < NodeSettings(dataDirectory: "").commitByteCount else { return false }
+        let earlier = earlierFile.map(\.bytes).flatMap { try? StoreFileAudit($0, byteCount: $0.count) }
+        return earlier?.appliedIndex ?? 0 < snapshot.index
     }
 
     /// Checks rule 7: snapshot index <= `consistent_index` of the backend file <= last durable entry, with no missing
