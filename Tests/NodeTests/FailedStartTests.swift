@@ -66,7 +66,7 @@ import Testing
         }
     }
 
-    /// The member cannot add itself, because another member has its URL.
+    /// A forced cluster lacks this member if another member already has the same peer URL.
     @Test func aNewClusterWithoutItsMemberIsRejected() throws {
         let disk = try RestoredDirectory(names: ["a", "b"]).disk(from: try source(), outsider: MemberID(9))
         var settings = TestMember.settings

@@ -37,7 +37,7 @@ import Testing
         return settings
     }
 
-    /// Logs 100 short puts, each of which writes 10,000 bytes.
+    /// Appends 100 short puts to the log. Each put rewrites a value of 10,000 bytes.
     private func rewriteValue(_ member: TestMember) -> [RequestToken] {
         member.put("key", Bytes(repeating: 1, count: 10_000))
         member.commit()

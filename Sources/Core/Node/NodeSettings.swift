@@ -57,8 +57,8 @@ package struct NodeSettings: Sendable {
     package var maxFrozenTableCount = 8
     /// Total size in bytes of the pending puts, deletions and transactions, above which large writes are rejected.
     package var maxPendingWriteByteCount = 128 << 20
-    /// Memory in bytes of the entries that are not yet applied or synced, from which on the log is full. Unlike pending
-    /// proposals, they include those of other members and those that have timed out.
+    /// Memory in bytes of the entries that are not yet applied or synced, from which on the log is full. Forwarded
+    /// proposals and expired proposals count, too.
     package var maxPendingLogByteCount = 1 << 30
     /// Maximum size in bytes of a lease's keys that a follower requests from the leader.
     package var maxForwardedKeyByteCount = 64 << 10
