@@ -79,6 +79,10 @@ struct Node {
     /// Target fill of the node's pages in percent if the node is split; nil: the tree's default.
     var fillPercent: Int?
 
+    /// True for a branch with one child. It must not be written: bbolt panics when it deletes a record below it
+    /// (`node.go`, `rebalance`).
+    var hasOnlyChild: Bool { !isLeaf && items.count == 1 }
+
     /// Encoded size of the node in bytes.
     var byteCount: Int { Page.headerByteCount + items.reduce(0) { $0 + $1.byteCount } }
 

@@ -167,7 +167,7 @@ struct TreeEditor {
         var index = 0
         while index < node.items.count {
             let child = node.items[index].node
-            if child >= 0, nodes[child].hasShrunk, nodes[child].byteCount < pages.pageSizeByteCount / 4 {
+            if child >= 0, isThin(nodes[child]) {
                 if index > 0, try merge(index - 1, of: &node, &writer) {
                     index -= 1
                     continue
@@ -179,7 +179,12 @@ struct TreeEditor {
         node.hasShrunk = node.hasShrunk || node.items.count < before
     }
 
-    /// Merges the child at `left` with the next child if both fit into one page.
+    private func isThin(_ node: Node) -> Bool {
+        node.hasOnlyChild || node.hasShrunk && node.byteCount < pages.pageSizeByteCount / 4
+    }
+
+    /// Merges the child at `left` with the next child if both fit into one page, or if one has an only child. A result
+    /// that exceeds a page is split when it is written.
     ///
     /// - Returns: true if the children were merged.
     private mutating func merge(_ left: Int, of node: inout Node, _ writer: inout PageWriter) throws(BoltError) -> Bool
@@ -187,9 +192,9 @@ struct TreeEditor {
         let right = left + 1
         let first = try size(of: node.items[left])
         let second = try size(of: node.items[right])
-        guard first.isLeaf == second.isLeaf,
-            first.byteCount + second.byteCount - Page.headerByteCount <= pages.pageSizeByteCount
-        else { return false }
+        let fits = first.byteCount + second.byteCount - Page.headerByteCount <= pages.pageSizeByteCount
+        let hasOnlyChild = node.items[left...right].contains { $0.node >= 0 && nodes[$0.node].hasOnlyChild }
+        guard first.isLeaf == second.isLeaf, fits || hasOnlyChild else { return false }
         let into = try open(&node.items[left], &writer)
         let from = try open(&node.items[right], &writer)
         reached(.boltPagesMerged)
@@ -197,6 +202,12 @@ struct TreeEditor {
         nodes[into].hasShrunk = true
         nodes[from].items = []
         node.items.remove(at: right)
+        if hasOnlyChild {
+            // The only child had no neighbor to merge with until now.
+            var merged = nodes[into]
+            try mergeThinChildren(of: &merged, &writer)
+            nodes[into] = merged
+        }
         return true
     }
 
