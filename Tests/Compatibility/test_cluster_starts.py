@@ -1,6 +1,9 @@
 """Starts members of a cluster: together, with different cluster tokens, alone with the data of a former cluster, in place of a real etcd 3.5.1, and
 after their data was lost, which must fail."""
+import contextlib
 import os
+
+import pytest
 
 from support.checks import check
 from support.cluster import PATIENCE, Cluster, Settings, kinds
@@ -201,6 +204,22 @@ def test_member_identities():
         member.extra = ["--etcd-version=3.6"]
         code, log = failed_start(member)
         check("a member with version 3.6 does not start with data of 3.7", code == 1 and "server version is lower than determined cluster version" in log, log)
+
+
+@pytest.mark.parametrize("program", ["etcd", "martlet"])
+def test_a_late_founder_joins_the_existing_cluster(program):
+    with contextlib.closing(Cluster([program] * 3)) as cluster:
+        first, second, late = cluster.members
+        first.launch()
+        second.launch()
+        first.wait(PATIENCE)
+        with first.client() as client:
+            client.call("KV/Put", key=b"k", value=b"v")
+        assert wait_until(lambda: first.metric("etcd_cluster_version") == 1, PATIENCE)
+        late.state = "existing"
+        late.launch()
+        late.wait(PATIENCE)
+        assert value(late, b"k") == [b"v"]
 
 
 def test_lost_data():

@@ -175,6 +175,15 @@ import Testing
             isDowngradeEnabled: isDowngradeEnabled)
     }
 
+    /// Founders have names before their first start.
+    @Test func aFounderCanJoinUntilItHasServed() {
+        let existing = member(Self.three, isExisting: true)
+        var cluster = running(names: ["a", "b", "c"])
+        #expect(failure(existing, cluster) == nil)
+        cluster.members?.members[0].clientURLs = [Bytes(text: "http://10.0.0.1:2379")]
+        #expect(failure(existing, cluster)?.hasPrefix("member 1 has already been started in this cluster") == true)
+    }
+
     @Test func aJoiningMemberUsesTheIDsOfTheCluster() throws {
         let node = try prepared(member(Self.three, isExisting: true), running())
         guard case .join(let id, let members) = node.clusterStart else {
@@ -207,9 +216,6 @@ import Testing
             text?.contains(
                 "PeerURLs: no match found for existing member (1, [http://10.0.0.1:2380]), last resolver error")
                 == true)
-        #expect(
-            failure(existing, running(names: ["a", "b", "c"]))?
-                .hasPrefix("member 1 has already been started in this cluster") == true)
         #expect(
             failure(member("b=http://10.0.0.2:2380", isExisting: true), running())
                 == "couldn't find local name \"a\" in the initial cluster configuration")

@@ -29,7 +29,11 @@ package struct ClusterMember: Equatable, Sendable {
         self.init(id: id, name: name, peerURLs: peerURLs.sorted { $0.precedes($1) })
     }
 
+    /// True for a member that has published its attributes, and for every founder.
     package var isStarted: Bool { !name.isEmpty }
+
+    /// True if the member has published its attributes, which it does before it serves clients.
+    package var hasServed: Bool { !clientURLs.isEmpty }
 
     /// The member in responses of the Cluster service.
     package var message: Member {

@@ -58,7 +58,7 @@ struct RunningCluster {
     func checkIsNew(_ id: MemberID, at urls: [String]) throws(BootstrapError) {
         // A member that responds may itself have missed that start.
         let hasServed = urls.contains { url in
-            members(at: [url], isExpected: false)?.members.contains { $0.id == id && !$0.clientURLs.isEmpty } == true
+            members(at: [url], isExpected: false)?.members.contains { $0.id == id && $0.hasServed } == true
         }
         guard hasServed, !Canary.lostMembersFoundAgain.isChosen else { return }
         reached(.bootstrapRejectedLostMember)
@@ -86,7 +86,7 @@ struct RunningCluster {
             unreachable("this member is not in the matched list")
         }
         // etcd would start, and later fail when the leader refers to log entries that this member has lost.
-        if found.members.contains(where: { $0.id == own.id && $0.isStarted }), !Canary.lostMembersJoinAgain.isChosen {
+        if found.members.contains(where: { $0.id == own.id && $0.hasServed }), !Canary.lostMembersJoinAgain.isChosen {
             reached(.bootstrapRejectedLostMember)
             throw BootstrapError(
                 "member \(own.id) has already been started in this cluster, and its data is not here; remove it from the "
