@@ -142,6 +142,20 @@ def test_unread_responses_share_a_quarter_of_the_memory(path, request_type, requ
         assert wait_until(lambda: not client.rejection("KV/Range", key=b"k000000", range_end=b"k000100"), 60)
 
 
+def test_the_memory_of_unread_responses_returns_to_the_system():
+    """Otherwise it would add to that of later responses, which other threads allocate."""
+    with filled(1000, WITH_LITTLE_MEMORY) as (server, _, _), contextlib.ExitStack() as lasting:
+        before = server.memory()
+        with contextlib.ExitStack() as stack:
+            for _ in range(20):
+                stack.enter_context(unread(server, "/etcdserverpb.KV/Range", "etcdserverpb.RangeRequest", {"key": b"k", "range_end": b"k005000"}))
+            assert wait_until(lambda: server.metric(USED) > 70 * MB, 30)
+            # The allocator returns only the end of a heap by itself. The memory of these connections lies there.
+            for _ in range(50):
+                lasting.enter_context(unread_watch(server))
+        assert wait_until(lambda: server.memory() < before + 25 * MB), (server.memory() - before) // MB
+
+
 @pytest.mark.parametrize("value_size", [200_000, 1_400_000])
 @pytest.mark.parametrize("path, request_type, fields", [
     ("/v3electionpb.Election/Observe", "v3electionpb.LeaderRequest", {"name": b"e"}),
@@ -156,6 +170,8 @@ def test_small_requests_for_stored_bytes_share_the_budget(path, request_type, fi
         client.call("Lease/LeaseGrant", ID=1, TTL=600)
         client.call("KV/Put", key=b"e/1", value=bytes(value_size), lease=1)
         with unread(server, path, request_type, fields, count=2000):
+            method = path.rpartition("/")[2]
+            assert wait_until(lambda: server.metric(f'grpc_server_started_total{{grpc_method="{method}"') >= 2000)
             end = time.monotonic() + 2
             while time.monotonic() < end:
                 client.call("KV/Put", key=b"mark")

@@ -57,9 +57,10 @@ package final class Replica {
 
     package var status: NodeStatus { NodeStatus(of: node) }
 
-    /// The values that the log compares in every round, for which `status` would be too expensive.
+    /// The values that the shell compares in every round, for which `status` would be too expensive.
     package var compactionProgress: CompactionProgress? { node.mvcc.compactionProgress }
     package var clusterChangeCount: UInt64 { node.applier.cluster.changeCount }
+    package var responseByteCount: Int { node.responses.usedByteCount }
 
     // MARK: Input
 

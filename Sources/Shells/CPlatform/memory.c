@@ -9,6 +9,8 @@ int martlet_keep_freed_memory(size_t byte_count) {
     return mallopt(M_MMAP_THRESHOLD, size) && mallopt(M_TRIM_THRESHOLD, size) ? 0 : -1;
 }
 
+void martlet_return_freed_memory(void) { malloc_trim(0); }
+
 void martlet_heap_statistics(size_t *allocated, size_t *reserved) {
     struct mallinfo2 info = mallinfo2();
     *allocated = info.uordblks + info.hblkhd;

@@ -1,5 +1,6 @@
 internal import CPlatform
 internal import Glibc
+internal import Synchronization
 
 /// The memory that this process can use.
 package enum SystemMemory {
@@ -34,6 +35,9 @@ package enum FreedMemory {
     /// Maximum amount of free memory that is kept, in bytes. It is large enough for common responses, such as a list of
     /// 500 objects. Larger responses are rare.
     private static let keptByteCount = 8 << 20
+    /// Time before free memory is returned. It limits how often the heaps are locked.
+    private static let returnDelayNanoseconds: UInt64 = 250_000_000
+    private static let isReturning = Atomic(false)
 
     /// Keeps freed memory for reuse instead of returning it to the system immediately. Otherwise a response of about
     /// 100 KiB would need new pages from the system each time, which costs more than filling them.
@@ -41,6 +45,21 @@ package enum FreedMemory {
     /// Call this before other threads start. A failure is ignored, because it only affects performance.
     package static func keepForReuse() {
         _ = martlet_keep_freed_memory(keptByteCount)
+    }
+
+    /// Starts a thread that returns all free memory to the system. Each thread has its own heap, so the free memory of
+    /// one does not serve the others, and the C library itself returns only the end of a heap.
+    ///
+    /// - Returns: False if the previous thread has not finished, or if none could be started.
+    package static func startReturning() -> Bool {
+        guard !isReturning.exchange(true, ordering: .relaxed) else { return false }
+        let error = createThread(name: "memory") {
+            Pause.sleep(nanoseconds: returnDelayNanoseconds)
+            martlet_return_freed_memory()
+            isReturning.store(false, ordering: .relaxed)
+        }
+        if error != 0 { isReturning.store(false, ordering: .relaxed) }
+        return error == 0
     }
 }
 

@@ -59,6 +59,9 @@ final class ReplicaLoop {
     private var clusterLog: ClusterLog
     private var saturationLog: SaturationLog
     private var eventLog: EventLog
+    /// The memory of responses in bytes from which on freed memory is returned to the system.
+    private let burstByteCount: Int
+    private var mustReturnMemory = false
     private let certificates: EndpointCertificates
     /// Time of the next check whether certificates expire, in nanoseconds on the monotonic clock.
     private var nextCertificateCheck: UInt64 = 0
@@ -92,6 +95,7 @@ final class ReplicaLoop {
         clusterLog = ClusterLog(logger: logger)
         saturationLog = SaturationLog(logger: logger, frontEndCount: servers.count)
         eventLog = EventLog(logger: logger)
+        burstByteCount = node.settings.responses.maxByteCount / 2
         gateway = GatewayTransport(
             gateway: configuration.gateway, clock: { [grpc = frontEnds.transport] in grpc.clockNanoseconds },
             counter: servers[0], post: { mailbox.put(.gateway($0)) })
@@ -195,6 +199,14 @@ final class ReplicaLoop {
         clusterLog.update(replica)
         saturationLog.update(now: now, idleNanoseconds: frontEnds.poller.idleNanoseconds)
         if now >= nextCertificateCheck { checkCertificates(now) }
+        returnMemoryOfBursts()
+    }
+
+    /// Returns freed memory during a burst of responses, and once more after it.
+    private func returnMemoryOfBursts() {
+        let isBurst = replica.responseByteCount >= burstByteCount
+        guard isBurst || mustReturnMemory else { return }
+        mustReturnMemory = !FreedMemory.startReturning() || isBurst
     }
 
     private func checkCertificates(_ now: UInt64) {

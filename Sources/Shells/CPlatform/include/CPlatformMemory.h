@@ -7,5 +7,8 @@
 // the end of each heap instead of returning them to the system. Returns 0, or -1 if the C library rejects the setting.
 int martlet_keep_freed_memory(size_t byte_count);
 
+// Returns the free pages of all heaps to the system. Each heap is locked in turn.
+void martlet_return_freed_memory(void);
+
 // Reads the number of allocated bytes, and the number of bytes obtained from the system.
 void martlet_heap_statistics(size_t *allocated, size_t *reserved);
