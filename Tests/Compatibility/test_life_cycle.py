@@ -131,7 +131,7 @@ def test_limited_address_space():
 
 
 def test_second_signal():
-    """Sends a second signal while the server is shutting down."""
+    """Sends a second signal while the server is shutting down. etcd ignores it, too."""
     with Server() as server, server.client() as client:
         client.call("KV/Put", key=b"k", value=b"v")
         # Both signals arrive while the process is paused.
@@ -140,7 +140,7 @@ def test_second_signal():
         server.process.send_signal(signal.SIGINT)
         server.process.send_signal(signal.SIGCONT)
         code = server.process.wait(20)
-        check("the server stops after two signals", code in (0, -signal.SIGINT, -signal.SIGTERM), code)
+        check("the shutdown is completed after two signals", code == 0 and log_records(server.log)[-1]["msg"] == "stopped", code)
 
 
 def test_warnings_of_slow_requests():
@@ -238,6 +238,16 @@ def test_a_blocked_thread_does_not_prevent_the_exit(tmp_path):
         for _ in range(1500):
             client.call("KV/Put", key=b"k")
         assert server.stop() == 0
+
+
+def test_sigterm_ends_a_start_that_waits_for_a_file(tmp_path):
+    os.mkfifo(path := tmp_path / "blocked")
+    flags = ["--listen-client-urls", "https://127.0.0.1:0", "--cert-file", str(path), "--key-file", str(path)]
+    with contextlib.closing(Server(flags=flags)) as server:
+        server.launch()
+        assert wait_until(lambda: "starting a Martlet server" in server.log_tail(20000))
+        server.process.terminate()
+        assert server.process.wait(20) == 0 and "exiting without waiting" in server.log_tail()
 
 
 def test_sigterm_ends_a_bootstrap():

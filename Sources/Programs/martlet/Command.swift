@@ -6,6 +6,7 @@ internal import Logging
 internal import Platform
 internal import Primitives
 internal import Server
+internal import Synchronization
 
 /// The command line interface, with etcd's messages and exit codes (etcd v3.6 `server/etcdmain`).
 enum Command {
@@ -78,10 +79,13 @@ enum Command {
         let server = Server(settings)
         var hangUp: (@Sendable () -> Void)?
         if let audit { hangUp = { audit.reopen() } }
+        let isReady = Atomic(false)
         // Signals must be configured before other threads start.
         ProcessSignals.handle(hangUp: hangUp) { signal in
             log.info("received signal; shutting down", metadata: ["signal": "\(signal)"])
             server.shutdown()
+            // A start cannot be interrupted while it waits for the disk.
+            if !isReady.load(ordering: .relaxed) { limitExit(code: 0, log) }
         }
         audit?.start()
         defer { audit?.stop() }
@@ -99,6 +103,7 @@ enum Command {
         let socket = ProcessEnvironment.variables["NOTIFY_SOCKET"]
         do throws(ServerError) {
             try server.run {
+                isReady.store(true, ordering: .relaxed)
                 notifySupervisor(socket, log)
                 if format == .text, let url = server.clientURLs.first { welcome(url) }
             } whenStopping: { hasFailed in
