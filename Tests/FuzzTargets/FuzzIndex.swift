@@ -51,7 +51,7 @@ func fuzzIndex(_ choices: Choices, _ traffic: Traffic) {
     let (isTrusted, hasValidChecksums, isChanged) = (choices.oneIn(2), !choices.oneIn(8), !choices.isEmpty)
     var blocks = valid.blocks
     // With the state of the database, the index is used without a comparison with the records.
-    if isTrusted { blocks[0] += store.committedState }
+    if isTrusted { blocks[0] += store.committedState ?? [] }
     while hasValidChecksums, !choices.isEmpty { choices.edit(&blocks[choices.pick([1, 1, 1, 1, 1, 1, 0, 2])]) }
     var (file, crc) = (Bytes(), CRC32C())
     for block in blocks {

@@ -295,8 +295,8 @@ package final class Store {
         committingTableCount = 0
     }
 
-    /// Identifies the contents of the file after the last commit.
-    package var committedState: Bytes { file.stateID }
+    /// Identifies the contents of the file after the last commit; nil if only etcd has written to it.
+    package var committedState: Bytes? { file.stateID }
 
     /// True if a commit is running or has failed.
     package var isCommitting: Bool { file.isCommitting }

@@ -63,6 +63,21 @@ import Testing
         #expect(try Self.value(on: disk) == 3)
     }
 
+    /// etcd's defragmentation writes a new file. Files of similar contents then have equal meta pages, without a digest.
+    @Test func aForeignFileWithTheSameMetaPageIsAccepted() throws {
+        let (disk, other) = (makeDisk(), makeDisk())
+        try Self.commit(1, to: disk, Self.withoutChecksums)
+        try Self.commit(2, to: other, Self.withoutChecksums)
+        #expect(try Self.value(on: disk) == 1)
+        try disk.remove(path)
+        disk.place(try #require(other.contents(of: path)), at: path)
+        #expect(try Self.value(on: disk) == 2)
+        // A saved key index would be trusted for the same reason.
+        let file = try BoltFile.open(disk: disk, path: path, settings: smallSettings)
+        defer { file.close() }
+        #expect(file.stateID == nil)
+    }
+
     @Test func commitsUpdateTheChecksums() throws {
         let disk = makeDisk()
         try Self.commit(1, to: disk, smallSettings)

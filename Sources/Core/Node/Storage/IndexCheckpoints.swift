@@ -65,7 +65,7 @@ package final class IndexCheckpoints: Component {
         guard let freezeCount = waiting?.freezeCount, backend.isCommitted(freezeCount: freezeCount),
             var file = waiting.take()?.file
         else { return }
-        if saved == revisions { file.storeState = state.store.committedState }
+        if saved == revisions { file.storeState = state.store.committedState ?? [] }
         jobCount += 1
         state.emit(.install(.saveIndex(file, storePath: state.settings.storePath)))
     }

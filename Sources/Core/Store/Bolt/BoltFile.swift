@@ -64,8 +64,10 @@ package final class BoltFile {
     }
 
     /// Identifies the newest state: its transaction ID, and the checksum of its meta page, which covers all pages
-    /// (`ChecksumFile`).
-    package var stateID: Bytes { Bytes(bigEndian: root.transaction) + Bytes(bigEndian: root.checksum) }
+    /// (`ChecksumFile`). Nil if the meta page has no digest of the pages.
+    package var stateID: Bytes? {
+        root.hasDigest ? Bytes(bigEndian: root.transaction) + Bytes(bigEndian: root.checksum) : nil
+    }
 
     /// Maximum size of the file while it is open, in bytes: the address space reserved for it.
     package var greatestByteCount: Int { pages.mapping.reservedByteCount }

@@ -20,6 +20,9 @@ package struct BoltMeta: Equatable, Sendable {
     package var highWaterMark: UInt64
     package var transaction: UInt64
 
+    /// False if no transaction has stored a digest in `rootSequence`. Other files can then have the same meta page.
+    var hasDigest: Bool { rootSequence != 0 }
+
     static let magic: UInt32 = 0xED0C_DAED
     static let version: UInt32 = 2
     /// Size of a meta in bytes, including its checksum.

@@ -24,7 +24,7 @@ internal import Primitives
 /// The checksum of its meta page identifies a state. Two histories of one file could have identical meta pages. The
 /// sequence of the root bucket, which bbolt provides to applications and etcd does not use, therefore contains a digest
 /// of all pages ever written: see `digest(_:adding:)`. If a real etcd has written to the file, no state block matches
-/// its meta page.
+/// its meta page. A file that etcd has created or defragmented has no digest, and its state cannot be identified.
 final class ChecksumFile: Sendable {
     let file: any DiskFile
 
@@ -57,7 +57,7 @@ final class ChecksumFile: Sendable {
         disk: any Disk, path: String, meta: BoltMeta, table: PageTable, _ mode: DiskOpenMode = .readWrite
     ) throws(BoltError) -> ChecksumFile? {
         let path = Self.path(for: path)
-        guard try onDisk({ () throws(DiskError) in try disk.exists(path) }) else { return nil }
+        guard meta.hasDigest, try onDisk({ () throws(DiskError) in try disk.exists(path) }) else { return nil }
         let file = try onDisk { () throws(DiskError) in try disk.open(path, mode) }
         let head = try onDisk { () throws(DiskError) in try file.read(at: 0, count: firstBlock * blockByteCount) }
         let stateBlock = 1 + Int(meta.transaction % 2)
