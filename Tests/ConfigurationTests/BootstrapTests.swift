@@ -16,9 +16,12 @@ import Testing
         /// Cluster versions by URL.
         var versions: [String: String] = [:]
         var isDowngradeEnabled = false
+        /// The URL of a member that has missed the starts of the others.
+        var outdatedURL: String?
 
         func response(_ url: String, _ path: String) -> BootstrapResponse {
-            guard let (id, members) = members else { return .failed("connection refused") }
+            guard case (let id, var members)? = members else { return .failed("connection refused") }
+            if url == outdatedURL { for index in members.indices { members[index].clientURLs = [] } }
             let body =
                 switch path {
                 case "/members": PeerReports.members(members)
@@ -176,9 +179,11 @@ import Testing
     }
 
     /// Founders have names before their first start.
-    @Test func aFounderCanJoinUntilItHasServed() {
+    @Test(arguments: [nil, "http://10.0.0.2:2380", "http://10.0.0.3:2380"])
+    func aFounderCanJoinUntilAnyMemberKnowsThatItHasServed(outdatedURL: String?) {
         let existing = member(Self.three, isExisting: true)
         var cluster = running(names: ["a", "b", "c"])
+        cluster.outdatedURL = outdatedURL
         #expect(failure(existing, cluster) == nil)
         cluster.members?.members[0].clientURLs = [Bytes(text: "http://10.0.0.1:2379")]
         #expect(failure(existing, cluster)?.hasPrefix("member 1 has already been started in this cluster") == true)

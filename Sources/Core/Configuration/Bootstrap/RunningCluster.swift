@@ -52,15 +52,18 @@ struct RunningCluster {
         }
     }
 
+    /// Returns whether any member knows of an earlier start. The first one that responds may have missed it.
+    private func hasServed(_ id: MemberID, accordingTo urls: [String]) -> Bool {
+        urls.contains { url in
+            members(at: [url], isExpected: false)?.members.contains { $0.id == id && $0.hasServed } == true
+        }
+    }
+
     // MARK: Checks
 
     /// Rejects a new cluster if this member has already served in it: its data must have been lost.
     func checkIsNew(_ id: MemberID, at urls: [String]) throws(BootstrapError) {
-        // A member that responds may itself have missed that start.
-        let hasServed = urls.contains { url in
-            members(at: [url], isExpected: false)?.members.contains { $0.id == id && $0.hasServed } == true
-        }
-        guard hasServed, !Canary.lostMembersFoundAgain.isChosen else { return }
+        guard hasServed(id, accordingTo: urls), !Canary.lostMembersFoundAgain.isChosen else { return }
         reached(.bootstrapRejectedLostMember)
         throw BootstrapError("member \(id) has already been bootstrapped")
     }
@@ -86,7 +89,7 @@ struct RunningCluster {
             unreachable("this member is not in the matched list")
         }
         // etcd would start, and later fail when the leader refers to log entries that this member has lost.
-        if found.members.contains(where: { $0.id == own.id && $0.hasServed }), !Canary.lostMembersJoinAgain.isChosen {
+        if own.hasServed || hasServed(own.id, accordingTo: others), !Canary.lostMembersJoinAgain.isChosen {
             reached(.bootstrapRejectedLostMember)
             throw BootstrapError(
                 "member \(own.id) has already been started in this cluster, and its data is not here; remove it from the "

@@ -11,8 +11,8 @@ internal import Raft
 /// Processes without data, which run `Bootstrap` before they open their disks. The rules:
 ///
 /// * The founders of a cluster agree on its members, and a member that joins takes the ID that the cluster gave it.
-/// * A member that has lost its data is rejected by every member that knows of its earlier start. A founder
-///   contacts all other founders.
+/// * A member that has lost its data is rejected by every member that knows of its earlier start. It contacts
+///   all other members.
 extension ClusterSimulation {
     /// A process that runs `Bootstrap`.
     final class Starter {
@@ -144,11 +144,10 @@ extension ClusterSimulation {
         trace.add("bootstrapped", [now], "\(starter.host?.name ?? "a second process"): \(result.map(\.clusterStart))")
         guard let host = starter.host else {
             guard let (id, isKnown) = starter.lost, case .success(let node) = result else { return }
-            var hasSkippedFounder = false
-            if case .newCluster(let members) = node.clusterStart {
-                hasSkippedFounder = starter.contacted.count < members.count - 1
-            }
-            guard isKnown || hasSkippedFounder else { return }
+            var memberCount = 0
+            if case .newCluster(let members) = node.clusterStart { memberCount = members.count }
+            if case .join(_, let members) = node.clusterStart { memberCount = members.count }
+            guard isKnown || starter.contacted.count < memberCount - 1 else { return }
             throw SimulationFailure("member \(id) starts again without its data")
         }
         switch result.map(\.clusterStart) {
