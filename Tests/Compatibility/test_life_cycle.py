@@ -1,5 +1,6 @@
 """Tests startup, logs, rejected settings and shutdown, as operators and supervisors know them from etcd."""
 import contextlib
+import fcntl
 import json
 import os
 import signal
@@ -248,6 +249,16 @@ def test_sigterm_ends_a_start_that_waits_for_a_file(tmp_path):
         assert wait_until(lambda: "starting a Martlet server" in server.log_tail(20000))
         server.process.terminate()
         assert server.process.wait(20) == 0 and "exiting without waiting" in server.log_tail()
+
+
+def test_sigterm_ends_a_start_whose_log_is_blocked():
+    reader, writer = os.pipe()
+    with open(reader, "rb"), open(writer, "wb"), contextlib.closing(Server()) as server:
+        os.write(writer, bytes(fcntl.fcntl(writer, fcntl.F_GETPIPE_SZ)))
+        server.process = subprocess.Popen(server.command, stderr=writer, env=environment(), cwd=server.folder)
+        assert wait_until(lambda: len(os.listdir(f"/proc/{server.process.pid}/task")) > 1), "no thread waits for signals"
+        server.process.terminate()
+        assert server.process.wait(20) == 0
 
 
 def test_sigterm_ends_a_bootstrap():

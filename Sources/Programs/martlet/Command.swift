@@ -82,10 +82,10 @@ enum Command {
         let isReady = Atomic(false)
         // Signals must be configured before other threads start.
         ProcessSignals.handle(hangUp: hangUp) { signal in
+            // A start cannot be interrupted while it waits for the disk or the log.
+            if !isReady.load(ordering: .relaxed) { limitExit(code: 0, log) }
             log.info("received signal; shutting down", metadata: ["signal": "\(signal)"])
             server.shutdown()
-            // A start cannot be interrupted while it waits for the disk.
-            if !isReady.load(ordering: .relaxed) { limitExit(code: 0, log) }
         }
         audit?.start()
         defer { audit?.stop() }
