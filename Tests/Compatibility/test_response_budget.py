@@ -179,18 +179,15 @@ def test_small_requests_for_stored_bytes_share_the_budget(path, request_type, fi
             assert growth() < 240
 
 
-@pytest.mark.parametrize("path, request_type, fields", [
-    ("/etcdserverpb.KV/Range", "etcdserverpb.RangeRequest", {"key": b"small"}),
-    ("/etcdserverpb.Watch/Watch", "etcdserverpb.WatchRequest", {"create_request": {"key": b"small", "start_revision": 1}}),
-], ids=["ranges", "events"])
-def test_unread_responses_below_the_budget_count_for_their_connections(path, request_type, fields):
-    with filled(8000, WITH_LITTLE_MEMORY) as (server, client, growth), contextlib.ExitStack() as stack:
-        client.call("KV/Put", key=b"small", value=bytes(16_000))
-        # The streams alone fit into the limit of the connections.
-        for _ in range(20):
-            stack.enter_context(unread(server, path, request_type, fields, count=550))
-        assert wait_until(lambda: "use too much memory" in server.log_tail(20000), 20)
-        assert client.call("KV/Range", key=b"small")["count"] == 1 and growth() < 240
+def test_short_events_for_many_streams_evict_no_connection():
+    """The client has had no time to read them yet."""
+    watch = {"create_request": {"key": b"wide"}}
+    with filled(8000, WITH_LITTLE_MEMORY) as (server, client, _), unread(server, "/etcdserverpb.Watch/Watch", "etcdserverpb.WatchRequest", watch, 5500):
+        assert wait_until(lambda: server.metric("etcd_debugging_mvcc_watcher_total") == 5500)
+        client.call("KV/Put", key=b"wide", value=bytes(15_000))
+        assert wait_until(lambda: server.metric("etcd_debugging_mvcc_events_total") >= 5500)
+        client.call("KV/Put", key=b"mark")
+        assert server.metric("etcd_debugging_mvcc_watcher_total") == 5500 and "too much memory" not in server.log_tail()
 
 
 def test_observers_wait_for_memory():

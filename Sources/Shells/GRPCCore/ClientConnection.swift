@@ -33,8 +33,6 @@ final class ClientConnection {
     var isQueued = false
     /// The value of `usedByteCount` in the server's total.
     var countedByteCount = 0
-    /// Length in bytes of the copied messages that the core has not sent yet.
-    var unsentMessageByteCount = 0
 
     private unowned let server: GRPCServer
     private let context: FilterContext
@@ -67,7 +65,7 @@ final class ClientConnection {
     var usedByteCount: Int {
         guard !filter.isClosed else { return 0 }
         return filter.usedByteCount + input.count + (endpoint?.inputByteCount ?? 0) + socket.unsentByteCount
-            + (pipe?.unsentByteCount ?? 0) + unsentMessageByteCount
+            + (pipe?.unsentByteCount ?? 0)
     }
 
     /// Whether the connection needs another turn without a further event.

@@ -34,8 +34,6 @@ extension GRPCServer {
     /// Gives each waiting connection one turn, until the poll's time is over. Returns the number of completions.
     func serveConnections<Handler: CallHandler>(_ handler: Handler) -> Int {
         var completions = deliverRequests(handler)
-        // Messages to a client that does not read cause no turn.
-        limitMemory()
         // No input is read while requests wait in the core, where those of other clients would queue behind them.
         for _ in 0..<turns.count where !events.hasRequests {
             let connection = turns.removeFirst()
@@ -43,7 +41,7 @@ extension GRPCServer {
             connection.takeTurn()
             completions += deliverRequests(handler)
             sendResponses()
-            limitMemory()
+            if requestByteCount > settings.maxRequestByteCount { limitMemory() }
             if isTurnOver { break }
         }
         return completions
@@ -75,24 +73,6 @@ extension GRPCServer {
 
     // MARK: Memory
 
-    /// Minimum length in bytes of a message that counts for its connection. Shorter ones add little to their streams.
-    private static let minCountedByteCount = 2048
-
-    /// Counts a message that is too short for the budget of responses, until `uncountMessage`.
-    func countMessage(byteCount: Int, slot: Int) {
-        guard byteCount >= Self.minCountedByteCount, let connection = connection(ofSlot: slot) else { return }
-        slots[slot].unsentMessageByteCount = byteCount
-        connection.unsentMessageByteCount += byteCount
-        count(connection)
-    }
-
-    /// Accounts for a message that was sent or dropped.
-    func uncountMessage(slot: Int) {
-        guard slots[slot].unsentMessageByteCount > 0, let connection = slots[slot].connection else { return }
-        connection.unsentMessageByteCount -= exchange(&slots[slot].unsentMessageByteCount, with: 0)
-        count(connection)
-    }
-
     private func count(_ connection: ClientConnection) {
         let byteCount = connection.usedByteCount
         requestByteCount += byteCount - exchange(&connection.countedByteCount, with: byteCount)
@@ -103,7 +83,6 @@ extension GRPCServer {
     ///
     /// It frees a sixteenth more than necessary, so that the search is rare.
     private func limitMemory() {
-        guard requestByteCount > settings.maxRequestByteCount else { return }
         var networks: [UInt64: (byteCount: Int, connections: [ClientConnection])] = [:]
         for connection in connections.values {
             // The core may have released input since the last count.

@@ -88,7 +88,7 @@ extension GRPCServer {
         slots[slot].pendingCompletions -= 1
         switch event {
         case .request: requestCompleted(slot: slot, succeeded: succeeded, handler)
-        case .finish: uncountMessage(slot: slot)
+        case .finish: break
         case .close: closeCompleted(slot: slot, handler)
         case .read: readCompleted(slot: slot, succeeded: succeeded, handler)
         case .send: sendCompleted(slot: slot, succeeded: succeeded, handler)
@@ -132,7 +132,6 @@ extension GRPCServer {
 
     private func sendCompleted<Handler: CallHandler>(slot: Int, succeeded: Bool, _ handler: Handler) {
         slots[slot].flags.remove(.sendInFlight)
-        uncountMessage(slot: slot)
         if slots[slot].flags.contains(.statusWaits) {
             slots[slot].flags.remove(.statusWaits)
             startStatus(slot: slot)

@@ -109,7 +109,6 @@ extension GRPCServer {
     /// Appends a message: a short one as one copy, and a long one with a reference to its body.
     private func append(prefix: RawSpan, body: Bytes, slot: Int) {
         guard body.count >= Slices.lendingByteCount else {
-            countMessage(byteCount: body.count, slot: slot)
             return unsafe append(Slices.join(prefix, body.span.bytes), slot: slot)
         }
         unsafe append(Slices.copy(prefix), slot: slot)

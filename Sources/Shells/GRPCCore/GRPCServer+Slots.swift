@@ -180,8 +180,6 @@ struct CallSlot {
 
     /// The call's connection; nil until it is needed.
     var connection: ClientConnection?
-    /// The part of the connection's `unsentMessageByteCount` that belongs to this call.
-    var unsentMessageByteCount = 0
 
     static let unregistered = -1
 
