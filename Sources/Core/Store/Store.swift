@@ -295,7 +295,7 @@ package final class Store {
         committingTableCount = 0
     }
 
-    /// Identifies the contents of the file after the last commit; nil if only etcd has written to it.
+    /// Identifies the contents of the file after the last commit; nil if that was a commit of etcd.
     package var committedState: Bytes? { file.stateID }
 
     /// True if a commit is running or has failed.

@@ -63,9 +63,11 @@ import Testing
         #expect(try Self.value(on: disk) == 3)
     }
 
-    /// etcd's defragmentation writes a new file. Files of similar contents then have equal meta pages, without a digest.
-    @Test func aForeignFileWithTheSameMetaPageIsAccepted() throws {
+    /// etcd's defragmentation writes a new file without a digest, and its transactions keep an existing one. Files of
+    /// similar contents then have equal meta pages.
+    @Test(arguments: [false, true]) func aForeignFileWithTheSameMetaPageIsAccepted(hadDigest: Bool) throws {
         let (disk, other) = (makeDisk(), makeDisk())
+        if hadDigest { for each in [disk, other] { try Self.commit(0, to: each, smallSettings) } }
         try Self.commit(1, to: disk, Self.withoutChecksums)
         try Self.commit(2, to: other, Self.withoutChecksums)
         #expect(try Self.value(on: disk) == 1)

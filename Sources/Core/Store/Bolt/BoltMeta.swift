@@ -20,8 +20,19 @@ package struct BoltMeta: Equatable, Sendable {
     package var highWaterMark: UInt64
     package var transaction: UInt64
 
-    /// False if no transaction has stored a digest in `rootSequence`. Other files can then have the same meta page.
-    var hasDigest: Bool { rootSequence != 0 }
+    /// The bits of `rootSequence` that name the transaction which stored the digest in its other bits.
+    private static let digestTransactionMask: UInt64 = 0xFFFF
+
+    /// True if this transaction has stored a digest of the pages. Otherwise other files can have the same meta page:
+    /// bbolt keeps the sequence in its own transactions, and sets it to 0 in a new file.
+    var hasDigest: Bool {
+        rootSequence > Self.digestTransactionMask && (rootSequence ^ transaction) & Self.digestTransactionMask == 0
+    }
+
+    /// Stores the digest of the pages after this transaction.
+    mutating func setDigest(_ digest: UInt64) {
+        rootSequence = digest & ~Self.digestTransactionMask | transaction & Self.digestTransactionMask
+    }
 
     static let magic: UInt32 = 0xED0C_DAED
     static let version: UInt32 = 2

@@ -23,8 +23,8 @@ internal import Primitives
 ///
 /// The checksum of its meta page identifies a state. Two histories of one file could have identical meta pages. The
 /// sequence of the root bucket, which bbolt provides to applications and etcd does not use, therefore contains a digest
-/// of all pages ever written: see `digest(_:adding:)`. If a real etcd has written to the file, no state block matches
-/// its meta page. A file that etcd has created or defragmented has no digest, and its state cannot be identified.
+/// of all pages ever written: see `digest(_:adding:)`. A state that a real etcd has written cannot be identified
+/// (`BoltMeta.hasDigest`), so its checksums are computed again.
 final class ChecksumFile: Sendable {
     let file: any DiskFile
 
@@ -169,7 +169,7 @@ final class ChecksumFile: Sendable {
         return writes
     }
 
-    /// Returns the sequence of the root bucket after a transaction that wrote `pages`.
+    /// Returns the digest after a transaction that wrote `pages`, from the previous sequence of the root bucket.
     static func digest(_ sequence: UInt64, adding pages: [(page: UInt64, checksum: UInt32)]) -> UInt64 {
         var digest = sequence
         for (page, checksum) in pages {
