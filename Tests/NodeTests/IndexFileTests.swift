@@ -25,8 +25,9 @@ import Testing
         member.commit()
     }
 
-    private func saved(prefix: String = "key") throws -> TestMember {
+    private func saved(prefix: String = "key", after prepare: (TestMember) -> Void = { _ in }) throws -> TestMember {
         let member = try TestMember.ready(settings: settings)
+        prepare(member)
         write(member, prefix: prefix)
         member.advance(milliseconds: 240_000)
         member.settle()
@@ -85,6 +86,22 @@ import Testing
         let member = try saved(prefix: "one")
         try replaceFile(of: member, with: #require(saved(prefix: "two").disk.contents(of: path)))
         #expect(try restart(member) == .rebuilt)
+    }
+
+    /// The remaining records differ only in the create revision and the version of one key.
+    @Test func theIndexOfAnotherHistoryWithTheSameRevisionsIsRejected() throws {
+        var deletion = DeleteRangeRequest()
+        deletion.key = Bytes(text: "k")
+        let members = try [false, true].map { isRecreated in
+            try saved { member in
+                member.put("k", [1])
+                if isRecreated { _ = member.propose(Proposal(.deleteRange, deletion)) } else { member.put("k", [1]) }
+                member.put("k", [1])
+                compact(member, 4)
+            }
+        }
+        try replaceFile(of: members[0], with: #require(members[1].disk.contents(of: path)))
+        #expect(try restart(members[0]) == .rebuilt)
     }
 
     @Test func damagedAndTruncatedFilesAreRejected() throws {

@@ -60,11 +60,13 @@ extension MVCCStore {
         }
         var position: Bytes? = compactedRevision > saved.compactedRevision ? [] : nil
         while let next = position { position = loaded.compactLeaf(at: next, main: compactedRevision).next }
-        let expected = RecordDigest(loaded)
-        var found = RecordDigest()
+        var (expected, found) = (RecordDigest(), RecordDigest())
+        var pastRevisions = expected.add(loaded).sorted(by: >)
         try scanChanges(report) { change, key, fields in
             if change.main <= savedRevision {
-                found.add(change, key: key)
+                let isPast = pastRevisions.last == change.revision
+                if isPast { pastRevisions.removeLast() }
+                found.add(change, key: key, numbers: isPast ? nil : (fields.createRevision, fields.version))
             } else if found == expected {
                 loaded.append(
                     change, to: Bytes(copying: key), createRevision: fields.createRevision, version: fields.version)
@@ -141,27 +143,40 @@ package enum IndexOrigin: Sendable {
     case rebuilt
 }
 
-/// A checksum of the keys, revisions, sizes and flags of records that does not depend on their order.
+/// A checksum of all that the index knows about records, which does not depend on their order.
 private struct RecordDigest: Equatable {
     private var sum: UInt64 = 0
 
-    init() {}
-
-    init(_ index: KeyIndex) {
+    /// Adds all records of an index. Returns the revisions of those that are not the newest of their keys.
+    mutating func add(_ index: KeyIndex) -> [Revision] {
+        var pastRevisions: [Revision] = []
         index.visit(from: [], to: nil) { (leaf, position) throws(Never) in
-            let keys = leaf.keys.bytes
+            let (keys, entry) = (leaf.keys.bytes, leaf.entries[position])
             let key = unsafe keys.span.bytes.extracting(leaf.keys.range(of: position))
-            for change in leaf.entries[position].past { add(change, key: key) }
-            add(leaf.entries[position].newest, key: key)
+            for change in entry.past {
+                add(change, key: key, numbers: nil)
+                pastRevisions.append(change.revision)
+            }
+            add(entry.newest, key: key, numbers: (entry.createRevision, entry.version))
             return true
         }
+        return pastRevisions
     }
 
-    mutating func add(_ change: KeyChange, key: RawSpan) {
+    /// - Parameter numbers: Nil unless the record is the newest of its key; the index has no others.
+    mutating func add(_ change: KeyChange, key: RawSpan, numbers: (createRevision: Int64, version: Int64)?) {
         var crc = CRC32C()
         unsafe key.withUnsafeBytes { unsafe crc.update($0) }
-        var revision = SeededEntropy(seed: UInt64(change.main))
-        var mixer = SeededEntropy(seed: revision.next() ^ change.subAndMarks ^ UInt64(crc.value) << 32)
-        sum &+= mixer.next()
+        var hash = Self.mixed(Self.mixed(UInt64(change.main)) ^ change.subAndMarks ^ UInt64(crc.value) << 32)
+        if let numbers, !change.isTombstone {
+            hash = Self.mixed(hash ^ UInt64(bitPattern: numbers.createRevision))
+            hash = Self.mixed(hash ^ UInt64(bitPattern: numbers.version))
+        }
+        sum &+= hash
+    }
+
+    private static func mixed(_ number: UInt64) -> UInt64 {
+        var mixer = SeededEntropy(seed: number)
+        return mixer.next()
     }
 }
