@@ -27,7 +27,7 @@ def test_the_limit_of_open_files_is_raised():
 
 def test_signals_without_a_meaning_are_ignored():
     with Server() as server, server.client() as client:
-        for number in (signal.SIGUSR1, signal.SIGUSR2, signal.SIGALRM, signal.SIGXCPU, signal.SIGXFSZ, signal.SIGRTMAX):
+        for number in (signal.SIGUSR1, signal.SIGUSR2, signal.SIGALRM, signal.SIGPROF, signal.SIGXCPU, signal.SIGXFSZ, signal.SIGRTMAX):
             server.process.send_signal(number)
         check("the member continues", not client.rejection("KV/Put", key=b"k"))
 

@@ -73,7 +73,7 @@ package enum ProcessDefaults {
         // Tools for log rotation send SIGUSR1 or SIGUSR2. If SIGXFSZ is ignored, a write above the limit returns an
         // error.
         for number in Array(__libc_current_sigrtmin()...__libc_current_sigrtmax()) + [
-            SIGUSR1, SIGUSR2, SIGALRM, SIGVTALRM, SIGXCPU, SIGXFSZ, SIGIO, SIGPWR,
+            SIGUSR1, SIGUSR2, SIGALRM, SIGVTALRM, SIGPROF, SIGXCPU, SIGXFSZ, SIGIO, SIGPWR,
         ] {
             signal(number, SIG_IGN)
         }
