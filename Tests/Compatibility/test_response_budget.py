@@ -179,6 +179,17 @@ def test_small_requests_for_stored_bytes_share_the_budget(path, request_type, fi
             assert growth() < 240
 
 
+def test_unread_short_responses_of_evicted_connections_make_room_for_new_ones():
+    """The budget does not count these responses. Together they would need 1.6 GB."""
+    with filled(8000, WITH_LITTLE_MEMORY) as (server, client, growth), contextlib.ExitStack() as stack:
+        client.call("KV/Put", key=b"short", value=bytes(16_000))
+        for _ in range(20):
+            with contextlib.suppress(ConnectionError):
+                stack.enter_context(unread(server, "/etcdserverpb.KV/Range", "etcdserverpb.RangeRequest", {"key": b"short"}, 5000))
+        assert wait_until(lambda: server.log_tail(20000).count("use too much memory") >= 17, 60)
+        assert client.call("KV/Range", key=b"short")["count"] == 1 and growth() < 400
+
+
 def test_short_events_for_many_streams_evict_no_connection():
     """The client has had no time to read them yet."""
     watch = {"create_request": {"key": b"wide"}}

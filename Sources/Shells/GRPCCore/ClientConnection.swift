@@ -33,6 +33,8 @@ final class ClientConnection {
     var isQueued = false
     /// The value of `usedByteCount` in the server's total.
     var countedByteCount = 0
+    /// The value of `closedByteCount` in the server's total.
+    var countedClosedByteCount = 0
 
     private unowned let server: GRPCServer
     private let context: FilterContext
@@ -67,6 +69,9 @@ final class ClientConnection {
         return filter.usedByteCount + input.count + (endpoint?.inputByteCount ?? 0) + socket.unsentByteCount
             + (pipe?.unsentByteCount ?? 0)
     }
+
+    /// Estimated memory in bytes of the streams that a closed connection has yet to reset.
+    var closedByteCount: Int { filter.isClosed && hasStreamsToReset ? filter.usedByteCount : 0 }
 
     /// Whether the connection needs another turn without a further event.
     var hasWork: Bool {

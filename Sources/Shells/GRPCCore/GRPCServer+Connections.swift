@@ -39,6 +39,8 @@ extension GRPCServer {
             let connection = turns.removeFirst()
             connection.isQueued = false
             connection.takeTurn()
+            // Otherwise new streams could replace those of closed connections faster than these are released.
+            if requestByteCount + closedByteCount > settings.maxRequestByteCount { closedConnections.first?.takeTurn() }
             completions += deliverRequests(handler)
             sendResponses()
             if requestByteCount > settings.maxRequestByteCount { limitMemory() }
@@ -76,6 +78,11 @@ extension GRPCServer {
     private func count(_ connection: ClientConnection) {
         let byteCount = connection.usedByteCount
         requestByteCount += byteCount - exchange(&connection.countedByteCount, with: byteCount)
+        let closed = connection.closedByteCount
+        guard closed != connection.countedClosedByteCount else { return }
+        if connection.countedClosedByteCount == 0 { closedConnections.append(connection) }
+        closedByteCount += closed - exchange(&connection.countedClosedByteCount, with: closed)
+        while closedConnections.first?.countedClosedByteCount == 0 { closedConnections.removeFirst() }
     }
 
     /// Closes connections until their requests fit into the budget again: the largest ones of the network that uses the

@@ -112,6 +112,10 @@ package final class GRPCServer: CallTransport {
     var lastConnectionNumber: UInt64 = 0
     /// The connections that wait for their turn.
     var turns = Deque<ClientConnection>()
+    /// The closed connections with streams to reset. All but the first can have finished in the meantime.
+    var closedConnections = Deque<ClientConnection>()
+    /// The sum of their `countedClosedByteCount`.
+    var closedByteCount = 0
     /// The sum of the connections' `countedByteCount`.
     var requestByteCount = 0
     /// Start of the current poll's work after its wait, in nanoseconds on CLOCK_MONOTONIC.
