@@ -143,11 +143,11 @@ package enum IndexOrigin: Sendable {
     case rebuilt
 }
 
-/// A checksum of all that the index knows about records, which does not depend on their order.
+/// An order-independent checksum of the indexed fields of records.
 private struct RecordDigest: Equatable {
     private var sum: UInt64 = 0
 
-    /// Adds all records of an index. Returns the revisions of those that are not the newest of their keys.
+    /// Adds all records of an index. Returns the revisions of the superseded records.
     mutating func add(_ index: KeyIndex) -> [Revision] {
         var pastRevisions: [Revision] = []
         index.visit(from: [], to: nil) { (leaf, position) throws(Never) in
@@ -163,7 +163,7 @@ private struct RecordDigest: Equatable {
         return pastRevisions
     }
 
-    /// - Parameter numbers: Nil unless the record is the newest of its key; the index has no others.
+    /// - Parameter numbers: Nil for a superseded record, whose numbers the index does not store.
     mutating func add(_ change: KeyChange, key: RawSpan, numbers: (createRevision: Int64, version: Int64)?) {
         var crc = CRC32C()
         unsafe key.withUnsafeBytes { unsafe crc.update($0) }

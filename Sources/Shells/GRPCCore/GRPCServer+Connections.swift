@@ -39,7 +39,7 @@ extension GRPCServer {
             let connection = turns.removeFirst()
             connection.isQueued = false
             connection.takeTurn()
-            // Otherwise new streams could replace those of closed connections faster than these are released.
+            // Otherwise new streams could arrive faster than the streams of closed connections are released.
             if requestByteCount + closedByteCount > settings.maxRequestByteCount { closedConnections.first?.takeTurn() }
             completions += deliverRequests(handler)
             sendResponses()

@@ -112,9 +112,9 @@ package final class GRPCServer: CallTransport {
     var lastConnectionNumber: UInt64 = 0
     /// The connections that wait for their turn.
     var turns = Deque<ClientConnection>()
-    /// The closed connections with streams to reset. All but the first can have finished in the meantime.
+    /// The closed connections with streams to reset. Only the first connection is certain to have streams left.
     var closedConnections = Deque<ClientConnection>()
-    /// The sum of their `countedClosedByteCount`.
+    /// The sum of the connections' `countedClosedByteCount`.
     var closedByteCount = 0
     /// The sum of the connections' `countedByteCount`.
     var requestByteCount = 0

@@ -4,7 +4,7 @@ internal import Primitives
 /// Handles termination signals. A separate thread waits for them, so no signal handler interrupts other code.
 package enum ProcessSignals {
     /// Handles SIGTERM and SIGINT from now on. The first signal calls `handler` with its number on a separate thread.
-    /// Further ones are ignored, as in etcd (v3.6 `pkg/osutil/interrupt_unix.go`).
+    /// Further termination signals are ignored, as in etcd (v3.6 `pkg/osutil/interrupt_unix.go`).
     ///
     /// Each SIGHUP calls `hangUp`. Without this function, SIGHUP terminates the process.
     ///

@@ -47,10 +47,10 @@ package enum FreedMemory {
         _ = martlet_keep_freed_memory(keptByteCount)
     }
 
-    /// Starts a thread that returns all free memory to the system. Each thread has its own heap, so the free memory of
-    /// one does not serve the others, and the C library itself returns only the end of a heap.
+    /// Starts a thread that returns all free memory to the system. The C library returns only the end of a heap, and a
+    /// thread cannot reuse the free memory of another thread's heap.
     ///
-    /// - Returns: False if the previous thread has not finished, or if none could be started.
+    /// - Returns: False if the previous thread has not finished, or if the system rejects a new thread.
     package static func startReturning() -> Bool {
         guard !isReturning.exchange(true, ordering: .relaxed) else { return false }
         let error = createThread(name: "memory") {

@@ -52,7 +52,7 @@ struct RunningCluster {
         }
     }
 
-    /// Returns whether any member knows of an earlier start. The first one that responds may have missed it.
+    /// Returns whether any member reports an earlier start. A single member may have missed that start.
     private func hasServed(_ id: MemberID, accordingTo urls: [String]) -> Bool {
         urls.contains { url in
             members(at: [url], isExpected: false)?.members.contains { $0.id == id && $0.hasServed } == true
