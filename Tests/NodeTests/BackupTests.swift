@@ -1,4 +1,3 @@
-import Backups
 import Environment
 import MVCC
 import Node

@@ -1,4 +1,3 @@
-import Backups
 import EtcdMessages
 import MVCC
 import Node

@@ -1,6 +1,6 @@
-import Backups
 import Environment
 import EtcdMessages
+import Node
 import Primitives
 import SimulatedPlatform
 import Store

@@ -1,5 +1,4 @@
 internal import Apply
-internal import Backups
 package import Environment
 internal import EtcdMessages
 internal import MVCC

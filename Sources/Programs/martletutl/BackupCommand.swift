@@ -1,7 +1,7 @@
 internal import ArgumentParser
-internal import Backups
 internal import Configuration
 internal import HTTPMessages
+internal import Node
 package import OfflineTools
 internal import Platform
 internal import Primitives

@@ -1,4 +1,3 @@
-internal import Backups
 internal import Environment
 internal import Node
 internal import Platform

@@ -1,4 +1,3 @@
-package import Backups
 internal import EtcdMessages
 internal import MVCC
 internal import Primitives

@@ -5,7 +5,7 @@ import SimulatedPlatform
 import Store
 import Testing
 
-@testable import Backups
+@testable import Node
 
 /// `NodeTests/BackupTests` tests the writer together with a member, with faults.
 @Suite struct BackupWriterTests {
