@@ -22,12 +22,11 @@ func modules() -> [Target] {
         core("Auth", uses: "Store EtcdMessages DequeModule"),
         core("Watch", uses: "MVCC DequeModule"),
         core("Apply", uses: "MVCC Auth"),
-        core("PeerProtocol", uses: "Apply HTTPMessages"),
         core("Node", uses: "Raft RaftStorage Apply Watch Metrics HeapModule"),
-        core("Configuration", uses: "Node PeerProtocol"),
         core("OfflineTools", uses: "Node"),
         core("ClientAPI", uses: "Node HTTPMessages"),
-        core("Replica", uses: "ClientAPI PeerProtocol"),
+        core("Replica", uses: "ClientAPI"),
+        core("Configuration", uses: "Replica"),
 
         // Threads, sockets, files and clocks
         shell("Platform", uses: "Environment CPlatform"),
@@ -43,7 +42,7 @@ func modules() -> [Target] {
 
         // The simulator and the benchmark, which are not part of the server
         tool("SimulatedPlatform", uses: "Environment"),
-        tool("Simulation", uses: "Replica Configuration SimulatedPlatform"),
+        tool("Simulation", uses: "Configuration SimulatedPlatform"),
         program("martlet-sim", layer: "Tools", uses: "Simulation ArgumentParser"),
         program("martlet-bench", layer: "Tools", uses: "GRPCCore ArgumentParser"),
     ]
@@ -66,12 +65,11 @@ func tests() -> [Target] {
         tests(of: "Auth", use: "SimulatedPlatform"),
         tests(of: "Watch", use: "Simulation"),
         tests(of: "Apply", use: "SimulatedPlatform RaftStorage GoldenData"),
-        tests(of: "PeerProtocol"),
         tests(of: "Node", use: "SimulatedPlatform AllocationCounting OfflineTools GoldenData"),
-        tests(of: "Configuration", use: "Platform"),
         tests(of: "OfflineTools", use: "SimulatedPlatform"),
         tests(of: "ClientAPI", use: "SimulatedPlatform AllocationCounting Replica GRPCCore"),
         tests(of: "Replica", use: "SimulatedPlatform"),
+        tests(of: "Configuration", use: "Platform"),
         tests(of: "Platform"),
         tests(of: "Edge", use: "SimulatedPlatform RawSockets"),
         tests(of: "GRPCCore"),

@@ -2,8 +2,8 @@ import Apply
 import Configuration
 import HTTPMessages
 import Node
-import PeerProtocol
 import Primitives
+import Replica
 import Testing
 
 /// Bootstrap of a member without data, and its errors in etcd's words.

@@ -3,9 +3,9 @@ import Configuration
 import EtcdMessages
 import HTTPMessages
 import Node
-import PeerProtocol
 import Primitives
 import RaftStorage
+import Replica
 import SimulatedPlatform
 
 /// Bootstraps a member with damaged flags and damaged responses of members, name servers and a registry. The resulting

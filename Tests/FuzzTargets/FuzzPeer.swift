@@ -1,8 +1,8 @@
 internal import Apply
 internal import EtcdMessages
 internal import HTTPMessages
-internal import PeerProtocol
 internal import Primitives
+internal import Replica
 
 /// Shared by all inputs, as in the server.
 nonisolated(unsafe) private let decoder = MessageDecoder()

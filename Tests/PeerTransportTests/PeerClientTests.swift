@@ -2,7 +2,6 @@ import EtcdMessages
 import HTTPMessages
 import Metrics
 import Node
-import PeerProtocol
 import Primitives
 import RawSockets
 import Replica

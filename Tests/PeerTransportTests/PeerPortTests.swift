@@ -3,7 +3,6 @@ import EtcdMessages
 import HTTP
 import HTTPMessages
 import Node
-import PeerProtocol
 import Platform
 import Primitives
 import RawSockets

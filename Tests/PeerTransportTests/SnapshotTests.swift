@@ -1,7 +1,6 @@
 import Environment
 import EtcdMessages
 import Node
-import PeerProtocol
 import Primitives
 import RawSockets
 import Replica

@@ -1,7 +1,7 @@
 import AllocationCounting
 import EtcdMessages
-import PeerProtocol
 import Primitives
+import Replica
 import Testing
 
 @testable import PeerTransport

@@ -5,7 +5,6 @@ import Glibc
 import HTTPMessages
 import NIOCore
 import Node
-import PeerProtocol
 import Platform
 import Primitives
 import Replica

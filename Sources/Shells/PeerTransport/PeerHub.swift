@@ -3,7 +3,6 @@ internal import EtcdMessages
 internal import HTTP
 internal import NIOCore
 internal import Node
-internal import PeerProtocol
 internal import Platform
 internal import Primitives
 internal import Replica

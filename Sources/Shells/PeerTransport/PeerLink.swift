@@ -1,5 +1,4 @@
 internal import EtcdMessages
-internal import PeerProtocol
 internal import Primitives
 internal import Replica
 

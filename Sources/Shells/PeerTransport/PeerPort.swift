@@ -3,7 +3,6 @@ internal import EtcdMessages
 internal import HTTP
 internal import HTTPMessages
 internal import NIOCore
-internal import PeerProtocol
 internal import Primitives
 internal import Replica
 

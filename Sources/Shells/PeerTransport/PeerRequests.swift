@@ -4,7 +4,6 @@ internal import HTTP
 package import HTTPMessages
 internal import NIOCore
 internal import Node
-internal import PeerProtocol
 internal import Primitives
 internal import Replica
 

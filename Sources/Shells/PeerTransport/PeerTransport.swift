@@ -5,7 +5,6 @@ package import HTTP
 internal import HTTPMessages
 internal import NIOCore
 package import Node
-package import PeerProtocol
 internal import Platform
 package import Primitives
 package import Replica

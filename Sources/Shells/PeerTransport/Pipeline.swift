@@ -2,8 +2,8 @@ internal import EtcdMessages
 internal import HTTP
 internal import HTTPMessages
 internal import NIOCore
-internal import PeerProtocol
 internal import Primitives
+internal import Replica
 
 /// Sends messages as separate HTTP requests while there is no stream (etcd v3.6
 /// `server/etcdserver/api/rafthttp/pipeline.go`). Used only on the transport's event loop.

@@ -2,8 +2,8 @@ internal import Environment
 internal import HTTP
 package import Metrics
 internal import NIOCore
-internal import PeerProtocol
 package import Primitives
+internal import Replica
 internal import Synchronization
 
 /// Periodically checks whether a peer is alive, and measures the round-trip time and the clock difference (etcd v3.6

@@ -5,7 +5,6 @@ internal import HTTPMessages
 internal import Metrics
 internal import NIOCore
 internal import Node
-internal import PeerProtocol
 internal import Platform
 internal import Primitives
 internal import RaftStorage

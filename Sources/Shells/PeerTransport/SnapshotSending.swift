@@ -5,7 +5,6 @@ internal import Metrics
 internal import NIOCore
 internal import NIOHTTP1
 internal import Node
-internal import PeerProtocol
 internal import Platform
 internal import Primitives
 internal import Replica

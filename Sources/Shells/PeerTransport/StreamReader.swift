@@ -3,8 +3,8 @@ internal import HTTP
 internal import HTTPMessages
 internal import NIOCore
 internal import NIOHTTP1
-internal import PeerProtocol
 internal import Primitives
+internal import Replica
 
 /// One of the two streams from a peer. Connects to the peer, reads messages, and reconnects when the connection is
 /// lost. Used only on the transport's event loop.

@@ -1,8 +1,8 @@
 internal import EtcdMessages
 internal import HTTP
 internal import NIOCore
-internal import PeerProtocol
 internal import Primitives
+internal import Replica
 
 /// One of the two streams to a peer. Writes messages to the most recent connection that the peer opened for the stream.
 /// Used only on the transport's event loop.

@@ -8,7 +8,6 @@ internal import Logging
 internal import MVCC
 internal import Node
 internal import OfflineTools
-internal import PeerProtocol
 internal import PeerTransport
 internal import Platform
 internal import Primitives

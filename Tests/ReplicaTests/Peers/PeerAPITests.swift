@@ -2,7 +2,6 @@ import Apply
 import EtcdMessages
 import HTTPMessages
 import Node
-import PeerProtocol
 import Primitives
 import Synchronization
 import Testing

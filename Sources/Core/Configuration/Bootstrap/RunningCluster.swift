@@ -1,8 +1,8 @@
 internal import Apply
 internal import HTTPMessages
 internal import Node
-internal import PeerProtocol
 internal import Primitives
+internal import Replica
 
 /// The checks of a server that is not a member yet against the members of a running cluster (etcd v3.6
 /// `server/etcdserver/cluster_util.go`).

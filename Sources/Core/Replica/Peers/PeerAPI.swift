@@ -3,7 +3,6 @@ internal import Auth
 package import EtcdMessages
 package import HTTPMessages
 package import Node
-package import PeerProtocol
 package import Primitives
 
 /// Handles the peer requests other than Raft messages. Used only on the thread of the core's loop, like the member.

@@ -4,9 +4,9 @@ internal import Environment
 internal import EtcdMessages
 internal import HTTPMessages
 internal import Node
-internal import PeerProtocol
 internal import Primitives
 internal import Raft
+internal import Replica
 
 /// Processes without data, which run `Bootstrap` before they open their disks. The rules:
 ///

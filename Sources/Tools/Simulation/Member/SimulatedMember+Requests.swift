@@ -4,7 +4,6 @@ internal import EtcdMessages
 internal import HTTPMessages
 internal import MVCC
 internal import Node
-internal import PeerProtocol
 internal import Primitives
 internal import Replica
 

@@ -4,7 +4,6 @@ internal import Environment
 internal import EtcdMessages
 internal import HTTPMessages
 internal import Node
-internal import PeerProtocol
 internal import Primitives
 internal import Raft
 internal import RaftStorage

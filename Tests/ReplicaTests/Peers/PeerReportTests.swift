@@ -1,8 +1,8 @@
 import Apply
 import EtcdMessages
 import HTTPMessages
-import PeerProtocol
 import Primitives
+import Replica
 import Testing
 
 /// JSON bodies, dates, and the header of a snapshot.

@@ -1,7 +1,7 @@
 import Environment
 import EtcdMessages
-import PeerProtocol
 import Primitives
+import Replica
 import Testing
 
 /// The formats of both streams, compared with etcd's bytes, and decoded in chunks of any size.

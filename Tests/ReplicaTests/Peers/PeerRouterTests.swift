@@ -1,6 +1,6 @@
 import HTTPMessages
-import PeerProtocol
 import Primitives
+import Replica
 import Testing
 
 /// The responses of the peer port, compared with those of etcd.
