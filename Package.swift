@@ -8,7 +8,6 @@ func modules() -> [Target] {
         // Messages, interfaces and utilities
         base("Primitives", uses: "CChecksums COpenSSL"),
         base("Environment", uses: "Primitives"),
-        base("Metrics", uses: "Primitives"),
         base("HTTPMessages", uses: "Primitives"),
         base("EtcdMessages", uses: "Primitives CEtcdMessages"),
 
@@ -22,7 +21,7 @@ func modules() -> [Target] {
         core("Auth", uses: "Store EtcdMessages DequeModule"),
         core("Watch", uses: "MVCC DequeModule"),
         core("Apply", uses: "MVCC Auth"),
-        core("Node", uses: "Raft RaftStorage Apply Watch Metrics HeapModule"),
+        core("Node", uses: "Raft RaftStorage Apply Watch HeapModule"),
         core("OfflineTools", uses: "Node"),
         core("ClientAPI", uses: "Node HTTPMessages"),
         core("Replica", uses: "ClientAPI"),
@@ -31,7 +30,7 @@ func modules() -> [Target] {
         // Threads, sockets, files and clocks
         shell("Platform", uses: "Environment CPlatform"),
         shell("Edge", uses: "Platform X509 HTTP2Filter HTTPMessages HeapModule NIOCore"),
-        shell("GRPCCore", uses: "Edge EtcdMessages Metrics CGRPCShim"),
+        shell("GRPCCore", uses: "Edge EtcdMessages CGRPCShim"),
         shell("HTTP", uses: "Edge CGRPCShim NIOHTTP1 NIOWebSocket"),
         shell("PeerTransport", uses: "HTTP Replica"),
         shell("Server", uses: "GRPCCore PeerTransport Configuration OfflineTools Logging", embeds: consoleFiles),
@@ -53,7 +52,6 @@ func tests() -> [Target] {
     [
         tests(of: "Primitives"),
         tests(of: "Environment"),
-        tests(of: "Metrics"),
         tests(of: "HTTPMessages"),
         tests(of: "EtcdMessages", use: "Environment GoldenData"),
         tests(of: "HTTP2Filter", use: "AllocationCounting"),

@@ -1,6 +1,5 @@
 import GRPCCore
 import HTTP2Filter
-import Metrics
 import Primitives
 import Testing
 

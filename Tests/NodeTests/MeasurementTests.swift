@@ -1,7 +1,6 @@
 import Apply
 import EtcdMessages
 import MVCC
-import Metrics
 import Node
 import Primitives
 import SimulatedPlatform

@@ -1,7 +1,6 @@
 import Edge
 import EtcdMessages
 import Glibc
-import Metrics
 import NIOCore
 import Node
 import Primitives

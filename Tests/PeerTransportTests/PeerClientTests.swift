@@ -1,6 +1,5 @@
 import EtcdMessages
 import HTTPMessages
-import Metrics
 import Node
 import Primitives
 import RawSockets

@@ -1,6 +1,5 @@
 package import Apply
-package import Metrics
-internal import Primitives
+package import Primitives
 
 /// Counters and timings of a member, for metrics.
 ///

@@ -3,7 +3,6 @@ package import ClientAPI
 package import EtcdMessages
 package import HTTPMessages
 package import MVCC
-package import Metrics
 package import Node
 package import Primitives
 package import Store

@@ -1,5 +1,4 @@
 internal import CGRPC
-package import Metrics
 package import Primitives
 internal import Synchronization
 

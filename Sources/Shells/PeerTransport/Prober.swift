@@ -1,6 +1,5 @@
 internal import Environment
 internal import HTTP
-package import Metrics
 internal import NIOCore
 package import Primitives
 internal import Replica

@@ -2,7 +2,6 @@ internal import Environment
 internal import EtcdMessages
 internal import HTTP
 internal import HTTPMessages
-internal import Metrics
 internal import NIOCore
 internal import Node
 internal import Platform

@@ -1,7 +1,6 @@
 internal import EtcdMessages
 internal import HTTP
 internal import HTTPMessages
-internal import Metrics
 internal import NIOCore
 internal import NIOHTTP1
 internal import Node

@@ -1,8 +1,8 @@
 internal import Edge
 internal import Logging
-internal import Metrics
 internal import PeerTransport
 internal import Platform
+internal import Primitives
 
 /// TLS connections of clients and members.
 extension Server {

@@ -1,6 +1,5 @@
 import EtcdMessages
 import HTTPMessages
-import Metrics
 import Node
 import Primitives
 import Synchronization
@@ -118,7 +117,6 @@ private final class Responses: Sendable {
                 [+]serializable_read ok
                 [-]linearizable_read failed: etcdserver: request timed out
                 [-]non_learner failed: not supported for learner
-
 
                 """
             ])

@@ -1,7 +1,6 @@
 package import Environment
 package import EtcdMessages
 package import MVCC
-package import Metrics
 package import Primitives
 package import Store
 package import Watch

@@ -1,7 +1,6 @@
 internal import Apply
 package import EtcdMessages
 package import HTTPMessages
-package import Metrics
 package import Node
 package import Primitives
 

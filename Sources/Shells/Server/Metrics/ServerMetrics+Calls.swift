@@ -1,6 +1,5 @@
 internal import ClientAPI
 internal import GRPCCore
-internal import Metrics
 internal import Primitives
 internal import Replica
 

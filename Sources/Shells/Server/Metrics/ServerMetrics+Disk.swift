@@ -1,5 +1,5 @@
-internal import Metrics
 internal import Node
+internal import Primitives
 internal import Store
 
 /// Metrics of the write-ahead log, the backend and snapshots.

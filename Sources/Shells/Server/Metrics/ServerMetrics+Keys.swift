@@ -1,7 +1,6 @@
 internal import Apply
 internal import EtcdMessages
 internal import MVCC
-internal import Metrics
 internal import Node
 internal import Platform
 internal import Primitives

@@ -1,7 +1,6 @@
 internal import Apply
 internal import Auth
 internal import EtcdMessages
-internal import Metrics
 internal import Node
 internal import Primitives
 internal import Raft

@@ -1,4 +1,3 @@
-internal import Metrics
 internal import Node
 internal import PeerTransport
 internal import Primitives

@@ -1,4 +1,3 @@
-internal import Metrics
 internal import Platform
 internal import Primitives
 

@@ -1,10 +1,10 @@
 internal import ClientAPI
 internal import GRPCCore
 internal import MVCC
-internal import Metrics
 internal import Node
 internal import PeerTransport
 internal import Platform
+internal import Primitives
 internal import Replica
 
 /// The metrics of `/metrics`, with etcd's names (docs/metrics.md).

@@ -1,5 +1,3 @@
-package import Primitives
-
 /// An encoder for Prometheus' text exposition format, version 0.0.4. The result equals that of Go's client byte for
 /// byte: metrics are sorted by name, and the samples of a metric by their label values.
 ///

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Metrics
+@testable import Primitives
 
 @Suite struct HistogramTests {
     @Test func exponentialBucketsEqualThoseOfGo() {

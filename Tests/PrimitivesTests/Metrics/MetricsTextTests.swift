@@ -1,7 +1,6 @@
-import Primitives
 import Testing
 
-@testable import Metrics
+@testable import Primitives
 
 @Suite struct MetricsTextTests {
     private func text(_ families: MetricFamily...) -> String { MetricsText.encode(families).text }

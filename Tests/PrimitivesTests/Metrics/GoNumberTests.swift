@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Metrics
+@testable import Primitives
 
 @Suite struct GoNumberTests {
     /// The left column is the output of Go 1.16's `strconv.FormatFloat(x, 'g', -1, 64)`, partly from etcd's metrics.
