@@ -118,6 +118,7 @@ private final class Responses: Sendable {
                 [-]linearizable_read failed: etcdserver: request timed out
                 [-]non_learner failed: not supported for learner
 
+
                 """
             ])
     }
