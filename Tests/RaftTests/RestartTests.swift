@@ -1,5 +1,6 @@
 import EtcdMessages
 import Primitives
+import Simulation
 import Testing
 
 @testable import Raft
@@ -49,5 +50,28 @@ import Testing
         #expect(raft.term == Term(5), "it starts with a pre-vote")
         raft.step(voteRequest(from: 3, term: 5))
         #expect(raft.vote == MemberID(3))
+    }
+
+    /// Member 1 was alone, added member 2 and removed itself. A crash lost the hard state that was written with the
+    /// second change. Member 2 may lead by now, so member 1 must not win an election by its own vote.
+    @Test func aCandidateAppliesAllConfigurationChangesExceptTheLast() {
+        var disk = RaftHostDisk.bootstrapped(voters: [1])
+        for (type, id) in [(ConfChangeType.addNode, 2 as UInt64), (.removeNode, 1)] {
+            var change = ConfChange()
+            (change.type, change.nodeID) = (type, id)
+            var entry = RaftEntry()
+            (entry.index, entry.term) = (disk.lastIndex.next.rawValue, 1)
+            (entry.type, entry.data) = (.confChange, change.encoded())
+            disk.entries.append(entry)
+        }
+        let host = RaftHost(MemberID(1), disk: disk, settings: RaftSettings(seed: 1))
+        for _ in 0..<2 {
+            host.does { $0.campaign() }
+            host.sync()
+            #expect(host.raft.role != .leader)
+            host.apply()
+        }
+        #expect(host.raft.log.committedIndex == LogIndex(2) && host.raft.configuration.voters == [1, 2])
+        #expect(host.outbox.map(\.type) == [.preVote])
     }
 }

@@ -15,13 +15,26 @@ extension Raft {
     ///
     /// - Parameter isTransfer: True if the leader requested the election. The pre-vote is then skipped.
     mutating func startElection(isTransfer: Bool = false) {
-        guard role != .leader, canCampaign else { return }
+        guard role != .leader else { return }
+        commitEarlierConfigurationChanges()
+        guard canCampaign else { return }
         if isTransfer {
             reached(.raftTransferElection)
             becomeCandidate(isTransfer: true)
         } else {
             becomePreCandidate()
         }
+    }
+
+    /// Commits the configuration changes before the last one in the log. They are committed, because a leader appends a
+    /// change only after it has applied the previous one.
+    ///
+    /// A crash can keep a change and lose the commit index that was written with it. A candidate could then be two
+    /// changes behind its log, and its quorum need not overlap with that of the current configuration.
+    private mutating func commitEarlierConfigurationChanges() {
+        let changes = log.entries(after: log.committedIndex, through: log.lastIndex).filter { $0.type != .normal }
+        guard let change = changes.dropLast().last else { return }
+        log.commit(through: LogIndex(change.index))
     }
 
     /// Whether this member may campaign. It must be a voter and have applied all committed configuration changes.
