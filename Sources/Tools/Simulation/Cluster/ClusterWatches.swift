@@ -32,8 +32,10 @@ extension ClusterSimulation {
                 watches[index].host = nil
             }
         } else if let host = usableHosts.isEmpty ? nil : usableHosts[choices.below(usableHosts.count)],
-            let member = hosts[host].member, !member.node.isLearner, member.acceptsCalls
+            let member = hosts[host].member, !member.node.isLearner, member.acceptsCalls, member.isReady
         {
+            // Like the server, a member serves watches only once it is ready. Until then, a joining member may not know
+            // that it is a learner.
             watches[index].host = host
             hosts[host].wake(now: now)
             watches[index].clients.reconnect(member, takeToken: takeToken)

@@ -163,6 +163,9 @@ struct RaftEventQueue {
     private var events = Heap<Event>()
     private var count: UInt64 = 0
 
+    /// The time of the last scheduled event; 0 if there is none.
+    var lastTime: UInt64 { events.max?.time ?? 0 }
+
     mutating func add(_ kind: Kind, at time: UInt64, member: Int = 0, detail: Int = 0) {
         count += 1
         events.insert(Event(time: time, number: count, kind: kind, member: member, detail: detail))

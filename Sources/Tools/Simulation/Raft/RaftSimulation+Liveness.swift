@@ -18,6 +18,8 @@ extension RaftSimulation {
 
     func converge() throws(SimulationFailure) {
         repairAll()
+        // Events that a fault has delayed keep their times, such as the ticks of a paused leader.
+        let delaysEnd = queue.lastTime
         let core = drawCore()
         note("the core is \(core.map { $0 + 1 })")
         for position in hosts.indices { try applyOutage(of: position, isInCore: core.contains(position)) }
@@ -31,6 +33,7 @@ extension RaftSimulation {
             isolate(position, isDeaf: false, isMute: false)
             try restart(position)
         }
+        try run(until: max(now, delaysEnd))
         try require("all members reach the same state") { simulation in
             let all = simulation.membersOfConfiguration
             return simulation.leader(of: all) != nil
