@@ -80,6 +80,20 @@ import Testing
         #expect(file.stateID == nil)
     }
 
+    /// The next transaction does not write the pages in which two such files differ.
+    @Test func theFirstDigestCoversForeignPages() throws {
+        let states = try [1, 2].map { (number: UInt8) in
+            let disk = makeDisk()
+            try Self.commit(number, to: disk, Self.withoutChecksums)
+            let file = try BoltFile.open(disk: disk, path: path, settings: smallSettings)
+            defer { file.close() }
+            let change = BoltChange(key: [1], value: [1])
+            try file.commit([BoltBucketChanges(bucket: Bytes(text: "meta"), changes: [change])])
+            return try #require(file.stateID)
+        }
+        #expect(states[0] != states[1])
+    }
+
     @Test func commitsUpdateTheChecksums() throws {
         let disk = makeDisk()
         try Self.commit(1, to: disk, smallSettings)

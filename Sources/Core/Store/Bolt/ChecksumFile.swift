@@ -169,9 +169,16 @@ final class ChecksumFile: Sendable {
         return writes
     }
 
-    /// Returns the digest after a transaction that wrote `pages`, from the previous sequence of the root bucket.
-    static func digest(_ sequence: UInt64, adding pages: [(page: UInt64, checksum: UInt32)]) -> UInt64 {
-        var digest = sequence
+    /// Returns the digest of a state. If another program has written the state, it is computed from `table`.
+    static func digest(of meta: BoltMeta, _ table: PageTable) -> UInt64 {
+        if meta.hasDigest { return meta.rootSequence }
+        let pages = (0..<meta.highWaterMark).lazy.map { (page: $0, checksum: table.checksum(of: $0) ?? 0) }
+        return digest(0, adding: pages)
+    }
+
+    /// Returns the digest after a transaction that wrote `pages`.
+    static func digest(_ previous: UInt64, adding pages: some Sequence<(page: UInt64, checksum: UInt32)>) -> UInt64 {
+        var digest = previous
         for (page, checksum) in pages {
             // One step of SplitMix64 per page, so that different sets or orders of pages are unlikely to have the same
             // digest.

@@ -84,7 +84,7 @@ extension CommitPlan {
         meta.highWaterMark = highWaterMark
         meta.transaction += 1
         if input.settings.keepsChecksums {
-            meta.setDigest(ChecksumFile.digest(old.rootSequence, adding: writer.checksums))
+            meta.setDigest(ChecksumFile.digest(ChecksumFile.digest(of: old, pages.table), adding: writer.checksums))
         }
 
         // The new pages were free, so no other thread accesses their entries in the table.
