@@ -34,8 +34,8 @@ extension GRPCServer {
     /// Gives each waiting connection one turn, until the poll's time is over. Returns the number of completions.
     func serveConnections<Handler: CallHandler>(_ handler: Handler) -> Int {
         var completions = deliverRequests(handler)
-        // No input is read while requests wait in the core, where those of other clients would queue behind them.
-        for _ in 0..<turns.count where !events.hasRequests {
+        for _ in 0..<turns.count {
+            guard events.permitsInput else { break }
             let connection = turns.removeFirst()
             connection.isQueued = false
             connection.takeTurn()

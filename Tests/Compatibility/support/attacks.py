@@ -116,6 +116,15 @@ def compressed_streams() -> Iterator[bytes]:
         yield frame(HEADERS, END_HEADERS, stream, block) + frame(DATA, 0, stream, message(renewal)) + frame(DATA, 0, stream, packed) * 30
 
 
+def short_streams(body: bytes) -> Iterator[bytes]:
+    """Groups of 64 watch streams with one message each. A group is reset before the next one is opened."""
+    block = headers({**REQUEST, ":path": "/etcdserverpb.Watch/Watch"})
+    for first in itertools.count(1, 128):
+        group = range(first, first + 128, 2)
+        yield b"".join(frame(HEADERS, END_HEADERS, stream, block) + frame(DATA, 0, stream, message(body)) for stream in group)
+        yield b"".join(frame(RST_STREAM, 0, stream, bytes(4)) for stream in group)
+
+
 @functools.cache
 def first_message() -> bytes:
     """The first message of a TLS handshake."""
@@ -134,6 +143,8 @@ def guess() -> bytes:
 
 ATTACKS: Dict[str, Attack] = {
     f"{CALLS:,} calls, each reset at once": Attack(lambda: http2(streams(lambda stream: frame(RST_STREAM, 0, stream, bytes(4))))),
+    "watches that are reset after their creation": Attack(lambda: http2(short_streams(b"\x0a\x03\x0a\x01k")), connections=8, megabytes=96),
+    "watches that are reset after an invalid message": Attack(lambda: http2(short_streams(b"\x0a")), connections=8, megabytes=96),
     f"{CALLS:,} calls without a message": Attack(lambda: http2(streams(lambda stream: b"")), megabytes=64),
     "a header block without end": Attack(lambda: http2(endless_block())),
     "a header field without end": Attack(lambda: http2(endless_field())),
