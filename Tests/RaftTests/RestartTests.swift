@@ -52,19 +52,31 @@ import Testing
         #expect(raft.vote == MemberID(3))
     }
 
-    /// Member 1 was alone, added member 2 and removed itself. A crash lost the hard state that was written with the
-    /// second change. Member 2 may lead by now, so member 1 must not win an election by its own vote.
-    @Test func aCandidateAppliesAllConfigurationChangesExceptTheLast() {
-        var disk = RaftHostDisk.bootstrapped(voters: [1])
-        for (type, id) in [(ConfChangeType.addNode, 2 as UInt64), (.removeNode, 1)] {
+    /// Returns member 1, whose log ends with changes that have no commit index.
+    private func host(voters: [UInt64], changes: [(type: ConfChangeType, member: UInt64, id: UInt64)]) -> RaftHost {
+        var disk = RaftHostDisk.bootstrapped(voters: voters)
+        for (type, member, id) in changes {
             var change = ConfChange()
-            (change.type, change.nodeID) = (type, id)
+            (change.type, change.nodeID, change.id) = (type, member, id)
             var entry = RaftEntry()
             (entry.index, entry.term) = (disk.lastIndex.next.rawValue, 1)
             (entry.type, entry.data) = (.confChange, change.encoded())
             disk.entries.append(entry)
         }
-        let host = RaftHost(MemberID(1), disk: disk, settings: RaftSettings(seed: 1))
+        return RaftHost(MemberID(1), disk: disk, settings: RaftSettings(seed: 1))
+    }
+
+    /// An interrupted `--force-new-cluster` leaves changes that no leader has appended. The other members replace them.
+    @Test func forcedChangesDoNotCommitEachOther() {
+        let host = host(voters: [1, 2, 3], changes: [(.removeNode, 2, 0), (.removeNode, 3, 0)])
+        host.does { $0.campaign() }
+        #expect(host.raft.log.committedIndex == LogIndex(3))
+    }
+
+    /// Member 1 was alone, added member 2 and removed itself. A crash lost the hard state that was written with the
+    /// second change. Member 2 may lead by now, so member 1 must not win an election by its own vote.
+    @Test func aCandidateAppliesAllConfigurationChangesExceptTheLast() {
+        let host = host(voters: [1], changes: [(.addNode, 2, 7), (.removeNode, 1, 8)])
         for _ in 0..<2 {
             host.does { $0.campaign() }
             host.sync()

@@ -152,3 +152,13 @@ package enum ProposalEncoder {
         unsafe entry(field: field, payload: payload.span.bytes, header: header)
     }
 }
+
+extension RaftEntry {
+    /// True if the entry is a membership change that no leader has appended: it stems from the founding of a cluster or
+    /// from `--force-new-cluster` (etcd v3.6 `server/etcdserver/bootstrap.go`, `createConfigChangeEnts`). Only these
+    /// changes have no ID.
+    package var isForcedChange: Bool {
+        guard type == .confChange, let change = try? ConfChange(decoding: data ?? []) else { return false }
+        return change.id == 0 && [.addNode, .removeNode].contains(change.type)
+    }
+}

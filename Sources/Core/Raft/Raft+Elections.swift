@@ -26,15 +26,15 @@ extension Raft {
         }
     }
 
-    /// Commits the configuration changes before the last one in the log. They are committed, because a leader appends a
-    /// change only after it has applied the previous one.
+    /// Commits the configuration changes before the last change of a leader. They are committed, because a leader
+    /// appends a change only after it has applied the previous one.
     ///
     /// A crash can keep a change and lose the commit index that was written with it. A candidate could then be two
     /// changes behind its log, and its quorum need not overlap with that of the current configuration.
     private mutating func commitEarlierConfigurationChanges() {
         let changes = log.entries(after: log.committedIndex, through: log.lastIndex).filter { $0.type != .normal }
-        guard let change = changes.dropLast().last else { return }
-        log.commit(through: LogIndex(change.index))
+        guard let last = changes.lastIndex(where: { !$0.isForcedChange }), last > 0 else { return }
+        log.commit(through: LogIndex(changes[last - 1].index))
     }
 
     /// Whether this member may campaign. It must be a voter and have applied all committed configuration changes.

@@ -123,21 +123,14 @@ struct RecordCollector {
         if position < entries.count {
             let replaced = entries[position]
             // Raft's log matching property: two entries with the same index and term are identical.
-            guard replaced.term != entry.term || replaced == entry || Self.isForced(entry) else {
+            // Only etcd's forced changes have the same term as the entries that they replace.
+            guard replaced.term != entry.term || replaced == entry || entry.isForcedChange else {
                 throw RecordError(problem: "two different versions of \(describe(entry))")
             }
             reached(.walEntriesReplaced)
             entries.removeLast(entries.count - position)
         }
         entries.append(entry)
-    }
-
-    /// Returns true if an entry may have been written by a real etcd with `--force-new-cluster`. Such entries have the
-    /// same term as the entries that they replace (etcd v3.6 `server/etcdserver/bootstrap.go`,
-    /// `createConfigChangeEnts`). They are the only membership changes without an id.
-    private static func isForced(_ entry: RaftEntry) -> Bool {
-        guard entry.type == .confChange, let change = try? ConfChange(decoding: entry.data ?? []) else { return false }
-        return change.id == 0 && [.addNode, .removeNode].contains(change.type)
     }
 
     private func describe(_ entry: RaftEntry) -> String {
