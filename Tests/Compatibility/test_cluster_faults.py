@@ -9,7 +9,7 @@ from support.cluster import Cluster, Settings, kinds
 from support.load import Load
 from support.network import SmallDisk
 from support.proxy import Proxied
-from support.servers import wait_until
+from support.servers import Server, wait_until
 
 SEED, ROUNDS = os.environ.get("SEED", "1"), int(os.environ.get("ROUNDS", "1"))
 DISK = 200  # megabytes: two log segments and some space for the store
@@ -49,6 +49,19 @@ def test_full_disk() -> None:
                 disk.close()
 
 
+def test_small_disk(tmp_path) -> None:
+    """Docker's /dev/shm has 64 MiB, which leaves 3 MB beside a log segment. That is enough for etcd."""
+    disk = SmallDisk(str(tmp_path / "disk"), 64)
+    try:
+        with Server(data=os.path.join(disk.folder, "data")) as server:
+            with server.client() as client:
+                for number in range(500):
+                    client.call("KV/Put", key=b"%d" % number, value=bytes(1000))
+            check("small disk: the member commits and stops", server.stop() == 0, server.log_tail())
+    finally:
+        disk.close()
+
+
 def fill_disks(cluster: Cluster, disks: list) -> None:
     load = Load(cluster, f"{SEED}/disk", lessees=0, compact=False).start()
     for victim in (cluster.followers()[0], cluster.leader()):
@@ -59,7 +72,7 @@ def fill_disks(cluster: Cluster, disks: list) -> None:
         victim.start()
         load.advance(100)
         disk.fill(leave=128 << 10)
-        for part in range(50):  # the database file grows by 16 MB at a time, so the disk is not full at once
+        for part in range(50):  # the database file uses its free pages first, so the disk is not full at once
             if victim.up():
                 load.fill(10, b"disk/%d/%d/" % (len(disks), part), 80_000)
         ended = wait_until(lambda: not victim.up(), 60)  # pylint: disable=cell-var-from-loop

@@ -71,7 +71,6 @@ package struct BoltCommitter: Sendable {
 
     private func perform(_ effect: CommitPlan.Effect) throws(DiskError) {
         switch effect {
-        case .grow(let byteCount): try file.allocate(byteCount: byteCount)
         case .writePages(let bytes, let offset) where Canary.fullDisksIgnored.isChosen:
             try? file.write(bytes, at: offset)
         case .writePages(let bytes, let offset), .writeMeta(let bytes, let offset): try file.write(bytes, at: offset)
@@ -79,7 +78,7 @@ package struct BoltCommitter: Sendable {
         case .syncPages: if !Canary.metaBeforePages.isChosen { try file.sync() }
         case .syncMeta: try file.sync()
         case .syncChecksums: try checksums?.file.sync()
-        case .truncate(let byteCount): try file.truncate(byteCount: byteCount)
+        case .grow(let byteCount), .truncate(let byteCount): try file.truncate(byteCount: byteCount)
         }
     }
 }

@@ -282,7 +282,7 @@ package struct BoltSettings: Sendable {
     /// True if the checksums of all pages are stored in a separate file, and pages are verified when they are first
     /// read.
     package var keepsChecksums: Bool
-    /// Number of additional bytes allocated when the file must grow (bbolt `DefaultAllocSize`).
+    /// Number of additional bytes by which the file is extended when it must grow (bbolt `DefaultAllocSize`).
     package var growthByteCount: Int
 
     package init(

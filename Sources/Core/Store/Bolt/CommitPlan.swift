@@ -5,7 +5,7 @@ internal import Primitives
 struct CommitPlan: Sendable {
     /// A disk operation.
     enum Effect: Sendable {
-        /// Allocates disk space so that the file has at least this size in bytes.
+        /// Extends the file to this size in bytes. As in bbolt, the new pages use no disk space until they are written.
         case grow(Int)
         case writePages(Bytes, offset: Int)
         case writeChecksums(Bytes, offset: Int)
