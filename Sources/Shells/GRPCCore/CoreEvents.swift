@@ -14,8 +14,6 @@ final class CoreEvents: Sendable {
     struct Completion {
         let tag: CompletionTag
         let succeeded: Bool
-
-        var endsCall: Bool { tag.event == .finish || tag.event == .close }
     }
 
     struct Lists {
@@ -23,16 +21,11 @@ final class CoreEvents: Sendable {
         var requests = Deque<Completion>()
         /// Completed batches, and the end of the shutdown.
         var batches = Deque<Completion>()
-        /// Number of `batches` that end a call.
-        var endCount = 0
         /// The numbers of the connections whose endpoints need the loop.
         var endpoints = Deque<UInt64>()
 
         var isEmpty: Bool { requests.isEmpty && batches.isEmpty && endpoints.isEmpty }
     }
-
-    /// Maximum number of ended calls that wait for their release while input is read.
-    private static let maxEndCount = 1024
 
     private let lists = Mutex(Lists())
     private let poller: Poller
@@ -46,7 +39,6 @@ final class CoreEvents: Sendable {
     func put(_ completion: Completion) {
         lists.withLock {
             completion.tag.event == .request ? $0.requests.append(completion) : $0.batches.append(completion)
-            if completion.endsCall { $0.endCount += 1 }
         }
         if !poller.isCurrent { poller.wake() }
     }
@@ -56,21 +48,12 @@ final class CoreEvents: Sendable {
         if !poller.isCurrent { poller.wake() }
     }
 
-    /// Whether input may be read. Requests of other clients would otherwise queue behind those that wait in the core.
-    /// And a client could open and reset streams faster than their calls are released, which no budget counts.
-    var permitsInput: Bool { lists.withLock { $0.requests.isEmpty && $0.endCount <= Self.maxEndCount } }
+    var hasRequests: Bool { lists.withLock { !$0.requests.isEmpty } }
     var batchCount: Int { lists.withLock { $0.batches.count } }
 
     func nextRequest() -> Completion? { lists.withLock { $0.requests.popFirst() } }
+    func nextBatch() -> Completion? { lists.withLock { $0.batches.popFirst() } }
     func nextEndpoint() -> UInt64? { lists.withLock { $0.endpoints.popFirst() } }
-
-    func nextBatch() -> Completion? {
-        lists.withLock {
-            let completion = $0.batches.popFirst()
-            if completion?.endsCall == true { $0.endCount -= 1 }
-            return completion
-        }
-    }
 }
 
 /// The core's memory for the completions of a call: one per kind of event, at fixed addresses.

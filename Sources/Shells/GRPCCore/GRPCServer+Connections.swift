@@ -11,6 +11,18 @@ extension GRPCServer {
     /// port's queue, and not in front of established connections.
     private static let maxConnectionsPerPoll = 4
 
+    /// Number of completions that the server handles for each new stream, if as many wait. A reset stream needs five.
+    static let completionsPerStream = 16
+    /// The completions of the 64 streams of one turn.
+    private static let maxOwedCompletionCount = 64 * completionsPerStream
+
+    /// Whether a connection may take its turn.
+    ///
+    /// No input is read while requests wait in the core, where those of other clients would queue behind them. New
+    /// streams also wait for the completions of earlier streams. A client could otherwise open and reset streams faster
+    /// than their calls are released, and no budget counts these calls.
+    private var permitsInput: Bool { owedCompletionCount <= Self.maxOwedCompletionCount && !events.hasRequests }
+
     func admitConnections() {
         for _ in 0..<Self.maxConnectionsPerPoll {
             guard let arrival = connectionPort.next() else { return }
@@ -35,7 +47,7 @@ extension GRPCServer {
     func serveConnections<Handler: CallHandler>(_ handler: Handler) -> Int {
         var completions = deliverRequests(handler)
         for _ in 0..<turns.count {
-            guard events.permitsInput else { break }
+            guard permitsInput else { break }
             let connection = turns.removeFirst()
             connection.isQueued = false
             connection.takeTurn()

@@ -60,8 +60,12 @@ extension GRPCServer {
             // Freeing the slot of a completed call is cheap, and must keep up with the arrival of calls.
             if done.tag.event == .finish { continue }
             completions += 1
-            if isTurnOver { break }
+            if isTurnOver {
+                owedCompletionCount = max(0, owedCompletionCount - completions)
+                return completions
+            }
         }
+        owedCompletionCount = 0
         return completions
     }
 

@@ -15,9 +15,9 @@ extension GRPCServer {
         }
         open(slot: slot)
         let call = callID(ofSlot: slot)
-        if registration == CallSlot.unregistered {
-            rejectUnknownMethod(slot: slot)
-        } else if registered[registration].kind == .bidirectional {
+        guard registration != CallSlot.unregistered else { return rejectUnknownMethod(slot: slot) }
+        if registered[registration].kind != .unary { owedCompletionCount += Self.completionsPerStream }
+        if registered[registration].kind == .bidirectional {
             opened(slot: slot, call, registered[registration], handler)
         } else {
             requested(slot: slot, call, registered[registration], handler)

@@ -118,6 +118,8 @@ package final class GRPCServer: CallTransport {
     var closedByteCount = 0
     /// The sum of the connections' `countedByteCount`.
     var requestByteCount = 0
+    /// Number of completions to handle for the streams that have opened: see `permitsInput`.
+    var owedCompletionCount = 0
     /// Start of the current poll's work after its wait, in nanoseconds on CLOCK_MONOTONIC.
     var turnStart: UInt64 = 0
     /// Batches that start together.

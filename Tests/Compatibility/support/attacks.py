@@ -143,8 +143,8 @@ def guess() -> bytes:
 
 ATTACKS: Dict[str, Attack] = {
     f"{CALLS:,} calls, each reset at once": Attack(lambda: http2(streams(lambda stream: frame(RST_STREAM, 0, stream, bytes(4))))),
-    "watches that are reset after their creation": Attack(lambda: http2(short_streams(b"\x0a\x03\x0a\x01k")), connections=8, megabytes=96),
-    "watches that are reset after an invalid message": Attack(lambda: http2(short_streams(b"\x0a")), connections=8, megabytes=96),
+    "watches that are reset after their creation": Attack(lambda: http2(short_streams(b"\x0a\x03\x0a\x01k")), connections=8, megabytes=48),
+    "watches that are reset after an invalid message": Attack(lambda: http2(short_streams(b"\x0a")), connections=8, megabytes=48),
     f"{CALLS:,} calls without a message": Attack(lambda: http2(streams(lambda stream: b"")), megabytes=64),
     "a header block without end": Attack(lambda: http2(endless_block())),
     "a header field without end": Attack(lambda: http2(endless_field())),
