@@ -1,13 +1,18 @@
 """Hostile clients attack a server, with and without TLS. All requests of another client must succeed, and the server's memory must stay below a limit.
 
 `Scripts/bench --only attacks` compares the latency and the memory with those of etcd."""
+import contextlib
+import gzip
+import socket
+import threading
 from typing import Iterator
 
 import pytest
 
-from support.attacks import ATTACKS
+from support.attacks import ATTACKS, FRAME_SIZE, START
 from support.checks import check, note
-from support.servers import SERVER
+from support.http2 import ACK, DATA, END_HEADERS, HEADERS, REQUEST, SETTINGS, frame, headers, message
+from support.servers import SERVER, Server, wait_until
 from support.under_attack import CASES, Files, create_files, under_attack
 
 SECONDS = 2.0
@@ -26,3 +31,28 @@ def test_attack(title: str, files: Files) -> None:
     note(f"{title}: {outcome.memory >> 20} MB; {outcome.summary}")
     check(f"{title}: all requests of another client succeed", outcome.is_available, outcome.summary)
     check(f"{title}: at most {limit} MB", outcome.memory >> 20 <= limit, f"{outcome.memory >> 20} MB: {outcome.regions}")
+
+
+def test_expensive_messages_delay_only_their_connection() -> None:
+    """Counts the messages of one connection's streams that are handled during the renewals of another client."""
+    streams, renewals = range(1, 600, 2), 5
+    packed = message(gzip.compress(b"\x78\x00" * 100_000), flag=1)  # unknown fields
+    block = headers({**REQUEST, ":path": "/etcdserverpb.Watch/Watch", "grpc-encoding": "gzip"})
+    flood = START + frame(SETTINGS, ACK, 0) + b"".join(frame(HEADERS, END_HEADERS, stream, block) + frame(DATA, 0, stream, message(b"")) for stream in streams)
+    flood += b"".join(frame(DATA, 0, stream, packed * (FRAME_SIZE // len(packed))) for stream in streams)
+    with Server() as server, server.client() as client, socket.create_connection(server.endpoint.split(":")) as attacker:
+        def send() -> None:
+            with contextlib.suppress(OSError):
+                attacker.sendall(flood)
+
+        def handled() -> float:
+            return server.metric('grpc_server_msg_received_total{grpc_method="Watch"')
+
+        threading.Thread(target=send, daemon=True).start()
+        check("the flood arrives", wait_until(lambda: handled() > 4 * len(streams), 60, 0.2))
+        before = handled()
+        for _ in range(renewals):
+            list(client.channel.stream_stream("/etcdserverpb.Lease/LeaseKeepAlive")(iter([b"\x08\x01"]), timeout=60))
+        count = handled() - before
+        check("a renewal does not wait for a message of each stream", 0 < count < renewals * len(streams), count)
+        server.kill()

@@ -1,4 +1,5 @@
 internal import CGRPC
+internal import DequeModule
 internal import Edge
 internal import HTTP2Filter
 internal import Primitives
@@ -31,6 +32,8 @@ final class ClientConnection {
     private(set) lazy var peer = socket.origin.peer
     /// Whether the connection is in the server's queue of turns.
     var isQueued = false
+    /// The messages of its streams that wait for its turn. It reads no input meanwhile, and stays in the queue.
+    var reads = Deque<CoreEvents.Completion>()
     /// The value of `usedByteCount` in the server's total.
     var countedByteCount = 0
     /// The value of `closedByteCount` in the server's total.
@@ -100,7 +103,7 @@ final class ClientConnection {
             if hasStreamsToReset { hasStreamsToReset = !filter.resetStreams() }
             discardInput()
         } else if acceptsInput, next != .backend || !socket.hasHungUp {
-            receive()
+            if reads.isEmpty { receive() }
         } else if socket.hasHungUp {
             abort()
         }

@@ -19,12 +19,14 @@ final class CoreEvents: Sendable {
     struct Lists {
         /// New calls.
         var requests = Deque<Completion>()
-        /// Completed batches, and the end of the shutdown.
+        /// Messages of streams, and the ends of their input.
+        var reads = Deque<Completion>()
+        /// Other completed batches, and the end of the shutdown.
         var batches = Deque<Completion>()
         /// The numbers of the connections whose endpoints need the loop.
         var endpoints = Deque<UInt64>()
 
-        var isEmpty: Bool { requests.isEmpty && batches.isEmpty && endpoints.isEmpty }
+        var isEmpty: Bool { requests.isEmpty && reads.isEmpty && batches.isEmpty && endpoints.isEmpty }
     }
 
     private let lists = Mutex(Lists())
@@ -38,7 +40,11 @@ final class CoreEvents: Sendable {
 
     func put(_ completion: Completion) {
         lists.withLock {
-            completion.tag.event == .request ? $0.requests.append(completion) : $0.batches.append(completion)
+            switch completion.tag.event {
+            case .request?: $0.requests.append(completion)
+            case .read?: $0.reads.append(completion)
+            default: $0.batches.append(completion)
+            }
         }
         if !poller.isCurrent { poller.wake() }
     }
@@ -52,6 +58,7 @@ final class CoreEvents: Sendable {
     var batchCount: Int { lists.withLock { $0.batches.count } }
 
     func nextRequest() -> Completion? { lists.withLock { $0.requests.popFirst() } }
+    func nextRead() -> Completion? { lists.withLock { $0.reads.popFirst() } }
     func nextBatch() -> Completion? { lists.withLock { $0.batches.popFirst() } }
     func nextEndpoint() -> UInt64? { lists.withLock { $0.endpoints.popFirst() } }
 }

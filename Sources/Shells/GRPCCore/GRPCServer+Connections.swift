@@ -5,13 +5,15 @@ internal import Primitives
 internal import Synchronization
 
 /// The connections of a server take turns. A turn is one batch of input and one chunk of output, including the requests
-/// that the batch contains. The real time of these turns, not an estimate, limits a poll.
+/// and the messages of streams that the batch contains. The real time of these turns, not an estimate, limits a poll.
 extension GRPCServer {
     /// Maximum number of new connections per poll. Clients that reconnect again and again wait behind each other in the
     /// port's queue, and not in front of established connections.
     private static let maxConnectionsPerPoll = 4
+    /// The messages and the ends of the 64 streams of one turn.
+    private static let maxMessagesPerTurn = 128
 
-    /// Number of completions that the server handles for each new stream, if as many wait. A reset stream needs five.
+    /// Number of completions that the server handles for each new stream, if as many wait. A reset stream needs three.
     static let completionsPerStream = 16
     /// The completions of the 64 streams of one turn.
     private static let maxOwedCompletionCount = 64 * completionsPerStream
@@ -45,20 +47,54 @@ extension GRPCServer {
 
     /// Gives each waiting connection one turn, until the poll's time is over. Returns the number of completions.
     func serveConnections<Handler: CallHandler>(_ handler: Handler) -> Int {
-        var completions = deliverRequests(handler)
+        var completions = deliverRequests(handler) + assignReads(handler)
         for _ in 0..<turns.count {
             guard permitsInput else { break }
             let connection = turns.removeFirst()
             connection.isQueued = false
-            connection.takeTurn()
+            if !connection.isFinished { connection.takeTurn() }
             // Otherwise new streams could arrive faster than the streams of closed connections are released.
             if requestByteCount + closedByteCount > settings.maxRequestByteCount { closedConnections.first?.takeTurn() }
             completions += deliverRequests(handler)
             sendResponses()
+            completions += deliverMessages(of: connection, handler)
             if requestByteCount > settings.maxRequestByteCount { limitMemory() }
             if isTurnOver { break }
         }
         return completions
+    }
+
+    /// Passes the messages of a connection's streams to the handler until its turn is over, and returns their number.
+    /// A message can take milliseconds, which must delay only its own connection.
+    private func deliverMessages<Handler: CallHandler>(of connection: ClientConnection, _ handler: Handler) -> Int {
+        var count = assignReads(handler, during: connection)
+        while let read = connection.reads.popFirst() {
+            complete(read.tag, succeeded: read.succeeded, handler)
+            count += 1
+            if connection.reads.isEmpty {
+                sendResponses()
+                count += assignReads(handler, during: connection)
+            }
+            if count >= Self.maxMessagesPerTurn || isTurnOver { break }
+        }
+        if !connection.reads.isEmpty { schedule(connection) }
+        return count
+    }
+
+    /// Queues the completed reads at their connections. Returns the number of reads without a connection, which are
+    /// handled at once.
+    private func assignReads<Handler: CallHandler>(_ handler: Handler, during turn: ClientConnection? = nil) -> Int {
+        var count = 0
+        while let read = events.nextRead() {
+            guard let connection = slots[read.tag.slot].connection else {
+                complete(read.tag, succeeded: read.succeeded, handler)
+                count += 1
+                continue
+            }
+            connection.reads.append(read)
+            if connection !== turn { schedule(connection) }
+        }
+        return count
     }
 
     /// Starts the gathered batches, and sends the core's output.

@@ -85,7 +85,7 @@ extension GRPCServer {
         }
     }
 
-    private func complete<Handler: CallHandler>(_ tag: CompletionTag, succeeded: Bool, _ handler: Handler) {
+    func complete<Handler: CallHandler>(_ tag: CompletionTag, succeeded: Bool, _ handler: Handler) {
         guard let event = tag.event else { unreachable("a completion has an unknown tag") }
         let slot = tag.slot
         assertAlways(slots[slot].generation == tag.generation && slots[slot].pendingCompletions > 0)

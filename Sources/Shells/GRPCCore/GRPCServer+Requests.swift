@@ -35,6 +35,8 @@ extension GRPCServer {
         slot: Int, _ call: CallID, _ method: RegisteredMethod, _ handler: Handler
     ) {
         guard case .handler(let index) = method.target else { return }
+        // The stream's messages wait for the turns of this connection.
+        _ = connection(ofSlot: slot)
         countStart(slot: slot)
         watchDeadline(slot: slot)
         handler.streamOpened(call, method: index)

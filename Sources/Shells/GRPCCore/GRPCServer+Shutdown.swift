@@ -73,9 +73,14 @@ extension GRPCServer {
             slots[slot].phase = .ended
             if slots[slot].pendingCompletions == 0 { free(slot: slot) }
         }
+        for connection in turns {
+            while let read = connection.reads.popFirst() { discard(read.tag, succeeded: read.succeeded) }
+        }
         while true {
             sendResponses()
-            while let done = events.nextRequest() ?? events.nextBatch() { discard(done.tag, succeeded: done.succeeded) }
+            while let done = events.nextRequest() ?? events.nextRead() ?? events.nextBatch() {
+                discard(done.tag, succeeded: done.succeeded)
+            }
             if hasShutDown, connections.isEmpty, slots.allSatisfy({ $0.phase == .free }) { break }
             if events.isEmpty { poller.poll(timeoutNanoseconds: Self.closingPollNanoseconds) }
         }
