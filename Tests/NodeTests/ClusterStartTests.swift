@@ -221,6 +221,28 @@ import Testing
         }
     }
 
+    /// The other members can use the term of the forced changes for other entries.
+    @Test func anInterruptedForcedStartMustBeRepeated() throws {
+        let (disk, directory) = (SimulatedDisk(), settings(2).logDirectory)
+        try open(settings(2), disk).close()
+        let contents = try WALReader.readToAppend(disk: disk, directory: directory, from: nil)
+        var change = ConfChange()
+        (change.type, change.nodeID) = (.removeNode, 7)
+        var entry = RaftEntry()
+        (entry.index, entry.term) = (contents.lastIndex.next.rawValue, contents.hardState.term + 1)
+        (entry.type, entry.data) = (.confChange, change.encoded())
+        let writer = try WALWriter.open(continuing: contents, disk: disk, settings: settings(2).logSettings)
+        try writer.append(state: nil, entries: [entry])
+        try writer.sync()
+        writer.close()
+        for _ in 0..<2 {
+            let error = #expect(throws: NodeError.self) { try open(settings(2), disk).close() }
+            #expect(error?.description.contains("--force-new-cluster was interrupted") == true)
+        }
+        try open(forced(2), disk).close()
+        try open(settings(2), disk).close()
+    }
+
     /// A sole voter commits a write alone. The log does not record that yet if nothing was written since.
     @Test func forceNewClusterKeepsAcknowledgedWrites() throws {
         let member = try TestMember.ready()

@@ -20,6 +20,8 @@ struct OpenLog {
     var beginsWithRestoredSnapshot = false
     /// The incomplete write that was removed from the end of the log; nil if there was none.
     var truncation: WALTruncation?
+    /// Whether the last entries are those of `--force-new-cluster`, without the state that commits them.
+    var endsWithInterruptedForce = false
 
     var lastIndex: UInt64 { snapshot.index + UInt64(entries.count) }
 
@@ -114,7 +116,8 @@ extension NodeOpening {
         let log = OpenLog(
             metadata: contents.metadata, writer: writer, snapshot: snapshot ?? WALSnapshot(),
             hardState: contents.hardState, entries: contents.entries,
-            beginsWithRestoredSnapshot: contents.beginsWithRestoredSnapshot, truncation: contents.truncation)
+            beginsWithRestoredSnapshot: contents.beginsWithRestoredSnapshot, truncation: contents.truncation,
+            endsWithInterruptedForce: contents.endsWithInterruptedForce)
         // A crash right after the creation of the log may have left it without its first entries. The log of a member
         // that joined is also empty until the leader sends entries, but its ids differ from those computed from the
         // flags, or `--initial-cluster-state` says `existing`.
@@ -150,6 +153,10 @@ extension NodeOpening {
         guard applied <= last, log.hardState.commit <= last else {
             throw .inconsistent(
                 "the log ends at \(last), but \(applied) entries are applied and \(log.hardState.commit) are committed")
+        }
+        guard !log.endsWithInterruptedForce || settings.forcesNewCluster else {
+            throw .inconsistent(
+                "a start with --force-new-cluster was interrupted; repeat it, or replace this member in its cluster")
         }
     }
 

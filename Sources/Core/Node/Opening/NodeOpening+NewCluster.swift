@@ -55,6 +55,15 @@ extension NodeOpening {
     }
 }
 
+extension WALContents {
+    /// Whether the write of `forceNewCluster` was torn. It uses the next term without an election, so the leader of
+    /// that term can have written other entries at the same positions. The changes of a founding precede any state.
+    var endsWithInterruptedForce: Bool {
+        guard let entry = entries.last else { return false }
+        return entry.term > recordedTerm && recordedTerm > 0 && entry.isForcedChange
+    }
+}
+
 extension ConfState {
     /// Returns whether the member is the only voter.
     fileprivate func isSoleVoter(_ id: MemberID) -> Bool { voters == [id.rawValue] && votersOutgoing.isEmpty }

@@ -40,7 +40,8 @@ struct RecordCollector {
             state.vote = 0
         }
         return WALContents(
-            metadata: metadata ?? WALMetadata(), hardState: state, entries: entries, snapshots: snapshots, end: end,
+            metadata: metadata ?? WALMetadata(), hardState: state, recordedTerm: hardState.term, entries: entries,
+            snapshots: snapshots, end: end,
             start: start, encodedMetadata: encodedMetadata)
     }
 

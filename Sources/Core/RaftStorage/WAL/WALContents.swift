@@ -9,6 +9,8 @@ package struct WALContents: Sendable {
     /// The last recorded hard state; all fields are zero if there is none. Its term is never lower than that of the
     /// last entry: if an interrupted write lost the state, it contains the last entry's term and no vote.
     package let hardState: HardState
+    /// The term of the last state record; 0 if there is none.
+    package let recordedTerm: UInt64
     /// The entries after the snapshot, without gaps. The last entries may be unsynced and uncommitted.
     package let entries: [RaftEntry]
     /// The snapshot records in the segments that were read, in their order.
