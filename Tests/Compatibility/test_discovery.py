@@ -52,14 +52,15 @@ def test_srv_records():
     records = [f"--srv-host=_etcd-server-blue._tcp.{DOMAIN},{name}.{DOMAIN},{port},1,1" for name, port in ports.items()]
     records += [f"--srv-host=_etcd-server._tcp.{DOMAIN},m1.{DOMAIN},{alone},1,1", f"--address=/{DOMAIN}/127.0.0.1",
                 f"--srv-host=_etcd-server._tcp.others.test,m1.{DOMAIN},1,1,1"]
-    with name_server(records), contextlib.ExitStack() as stack:
+    with name_server(records, search="refused.example test"), contextlib.ExitStack() as stack:
         def member(name, port, *flags, binary=SERVER):
             return stack.enter_context(contextlib.closing(DiscoveredMember(
                 name, f"http://{name}.{DOMAIN}:{port}", ["--discovery-srv", *flags], binary, f"http://127.0.0.1:{port}")))
 
-        one = member("m1", alone, DOMAIN).start()
-        check("a record with only this member leads to a cluster of one", names(one) == ["m1"], names(one))
-        one.stop()
+        for domain in (DOMAIN, DOMAIN.removesuffix(".test")):  # the short name needs the second search domain
+            one = member("m1", alone, domain).start()
+            check(f"{domain}: a record with only this member leads to a cluster of one", names(one) == ["m1"], names(one))
+            one.stop()
         for binary in (ETCD, SERVER):
             code, log = member("m1", free_port(), "others.test", binary=binary).failed_start()
             check(f"{os.path.basename(binary)} does not start if the records lack it", code == 1 and "cannot find local etcd member" in log, log)
@@ -80,7 +81,7 @@ def test_discovery_service():
         def member(name, token, *flags):
             return stack.enter_context(contextlib.closing(DiscoveredMember(
                 name, f"http://127.0.0.1:{free_port()}",
-                ["--discovery-endpoints", f"127.0.0.1:1,http://{registry.endpoint}", "--discovery-token", token,
+                ["--discovery-endpoints", f"127.0.0.1:1,without-port,http://{registry.endpoint}", "--discovery-token", token,
                  "--discovery-dial-timeout", "300ms", "--discovery-request-timeout", "2s", *flags])))
 
         def size(token, value):

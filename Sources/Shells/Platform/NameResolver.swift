@@ -20,6 +20,10 @@ package enum NameResolver {
     /// Looks up the SRV records of a service, such as `_etcd-server._tcp.example.com`. Blocks until the response
     /// arrives or the timeout in resolv.conf expires.
     package static func services(_ name: String) throws(Failure) -> [ServiceRecord] {
+        try searching(name, systemServices)
+    }
+
+    private static func systemServices(_ name: String) throws(Failure) -> [ServiceRecord] {
         // Maximum size of a DNS message.
         var response = Bytes(repeating: 0, count: 65_535)
         var error: Int32 = 0
@@ -54,21 +58,32 @@ package enum NameResolver {
 
     /// Returns all numeric addresses of a host, in the system's order. Blocks like `services`.
     ///
-    /// The C library finds fewer names than Go. It ignores lines of /etc/hosts, and a search domain that responds with
-    /// REFUSED ends its search.
+    /// The C library finds fewer names than Go. It ignores lines of /etc/hosts.
     package static func addresses(of host: String) throws(Failure) -> [String] {
         let listed = HostAddress.sortedByPreference(listedAddresses(of: host))
         if !listed.isEmpty, !prefersNameServer { return listed }
         do {
-            return try systemAddresses(of: host)
+            return try searching(host, systemAddresses)
         } catch {
-            // The first domain has been tried, but its name can appear while silent domains time out.
-            let domains = host.hasSuffix(".") ? [] : searchDomains
-            for domain in domains.count > 1 ? domains[1...] + domains[..<1] : [] {
-                if let found = try? systemAddresses(of: "\(host).\(domain).") { return found }
-            }
             if listed.isEmpty { throw error }
             return listed
+        }
+    }
+
+    /// Looks up a name, and after a failure the name in each search domain. Unlike Go, the C library ends its search at
+    /// a domain that responds with REFUSED.
+    private static func searching<Found>(
+        _ name: String, _ lookUp: (String) throws(Failure) -> Found
+    ) throws(Failure) -> Found {
+        do {
+            return try lookUp(name)
+        } catch {
+            // The first domain has been tried, but its name can appear while silent domains time out.
+            let domains = name.hasSuffix(".") ? [] : searchDomains
+            for domain in domains.count > 1 ? domains[1...] + domains[..<1] : [] {
+                if let found = try? lookUp("\(name).\(domain).") { return found }
+            }
+            throw error
         }
     }
 

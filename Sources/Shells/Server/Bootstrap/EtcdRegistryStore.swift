@@ -12,7 +12,7 @@ final class EtcdRegistryStore {
 
     /// Creates the clients, which connect with the first request.
     ///
-    /// - Throws: If an endpoint is malformed, or if the certificates are invalid.
+    /// - Throws: If all endpoints are malformed, or if the certificates are invalid.
     init(_ settings: RegistrySettings) throws(BootstrapError) {
         var certificates: Certificates?
         do throws(CertificateError) {
@@ -21,8 +21,9 @@ final class EtcdRegistryStore {
             throw BootstrapError("\(error)")
         }
         self.settings = settings
-        var addresses: [ListenAddress] = []
-        for endpoint in settings.endpoints { addresses.append(try Self.address(endpoint)) }
+        // For etcd's client, a malformed endpoint is merely unreachable.
+        var addresses = settings.endpoints.compactMap { try? Self.address($0) }
+        if addresses.isEmpty, let endpoint = settings.endpoints.first { addresses = [try Self.address(endpoint)] }
         clients = addresses.map { address in
             let client = EtcdClient(address, certificates: certificates)
             client.timeoutNanoseconds = settings.requestTimeoutNanoseconds
