@@ -32,8 +32,10 @@ final class ClientConnection {
     private(set) lazy var peer = socket.origin.peer
     /// Whether the connection is in the server's queue of turns.
     var isQueued = false
-    /// The messages of its streams that wait for its turn. It reads no input meanwhile, and stays in the queue.
+    /// The messages of its streams that wait, at most one per stream. The connection stays in the queue meanwhile.
     var reads = Deque<CoreEvents.Completion>()
+    /// Time in nanoseconds that its messages have taken since its last turn.
+    var earlyNanoseconds: UInt64 = 0
     /// The value of `usedByteCount` in the server's total.
     var countedByteCount = 0
     /// The value of `closedByteCount` in the server's total.
@@ -103,7 +105,8 @@ final class ClientConnection {
             if hasStreamsToReset { hasStreamsToReset = !filter.resetStreams() }
             discardInput()
         } else if acceptsInput, next != .backend || !socket.hasHungUp {
-            if reads.isEmpty { receive() }
+            // A client could otherwise open and reset streams faster than their messages are handled.
+            if reads.count <= context.settings.batchStreamCount { receive() }
         } else if socket.hasHungUp {
             abort()
         }

@@ -12,6 +12,8 @@ extension GRPCServer {
     private static let maxConnectionsPerPoll = 4
     /// The messages and the ends of the 64 streams of one turn.
     private static let maxMessagesPerTurn = 128
+    /// Time in nanoseconds that the messages of a connection may take between two of its turns.
+    private static let maxEarlyNanoseconds: UInt64 = 10_000_000
 
     /// Number of completions that the server handles for each new stream, if as many wait. A reset stream needs three.
     static let completionsPerStream = 16
@@ -47,11 +49,12 @@ extension GRPCServer {
 
     /// Gives each waiting connection one turn, until the poll's time is over. Returns the number of completions.
     func serveConnections<Handler: CallHandler>(_ handler: Handler) -> Int {
-        var completions = deliverRequests(handler) + assignReads(handler)
+        var completions = deliverEarlyMessages(handler) + deliverRequests(handler)
         for _ in 0..<turns.count {
             guard permitsInput else { break }
             let connection = turns.removeFirst()
             connection.isQueued = false
+            connection.earlyNanoseconds = 0
             if !connection.isFinished { connection.takeTurn() }
             // Otherwise new streams could arrive faster than the streams of closed connections are released.
             if requestByteCount + closedByteCount > settings.maxRequestByteCount { closedConnections.first?.takeTurn() }
@@ -62,6 +65,20 @@ extension GRPCServer {
             if isTurnOver { break }
         }
         return completions
+    }
+
+    /// Handles messages between the turns of their connections, and returns their number. A stream of renewals
+    /// continues after each response, and would otherwise advance by one message per round of turns.
+    private func deliverEarlyMessages<Handler: CallHandler>(_ handler: Handler) -> Int {
+        var count = assignReads(handler)
+        while let connection = earlyConnections.popFirst() {
+            let start = martlet_monotonic_now()
+            count += deliverMessages(of: connection, handler)
+            connection.earlyNanoseconds += martlet_monotonic_now() - start
+            if isTurnOver { break }
+        }
+        if count > 0 { turnStart = martlet_monotonic_now() }
+        return count
     }
 
     /// Passes the messages of a connection's streams to the handler until its turn is over, and returns their number.
@@ -92,7 +109,11 @@ extension GRPCServer {
                 continue
             }
             connection.reads.append(read)
-            if connection !== turn { schedule(connection) }
+            if connection === turn { continue }
+            schedule(connection)
+            if connection.reads.count == 1, connection.earlyNanoseconds < Self.maxEarlyNanoseconds {
+                earlyConnections.append(connection)
+            }
         }
         return count
     }

@@ -85,6 +85,7 @@ extension GRPCServer {
             if events.isEmpty { poller.poll(timeoutNanoseconds: Self.closingPollNanoseconds) }
         }
         turns.removeAll()
+        earlyConnections.removeAll()
         entry.destroy()
         unsafe grpc_server_destroy(server)
         unsafe grpc_completion_queue_destroy(queue)

@@ -112,6 +112,8 @@ package final class GRPCServer: CallTransport {
     var lastConnectionNumber: UInt64 = 0
     /// The connections that wait for their turn.
     var turns = Deque<ClientConnection>()
+    /// The connections whose messages are handled before their turn.
+    var earlyConnections = Deque<ClientConnection>()
     /// The closed connections with streams to reset. Only the first connection is certain to have streams left.
     var closedConnections = Deque<ClientConnection>()
     /// The sum of the connections' `countedClosedByteCount`.
