@@ -32,9 +32,9 @@ final class ClientConnection {
     private(set) lazy var peer = socket.origin.peer
     /// Whether the connection is in the server's queue of turns.
     var isQueued = false
-    /// The messages of its streams that wait, at most one per stream. The connection stays in the queue meanwhile.
+    /// Completed reads that wait, at most one per stream. The connection stays in the queue of turns meanwhile.
     var reads = Deque<CoreEvents.Completion>()
-    /// Time in nanoseconds that its messages have taken since its last turn.
+    /// Time in nanoseconds spent on stream messages since the connection's last turn.
     var earlyNanoseconds: UInt64 = 0
     /// The value of `usedByteCount` in the server's total.
     var countedByteCount = 0

@@ -10,7 +10,7 @@ extension GRPCServer {
     /// Maximum number of new connections per poll. Clients that reconnect again and again wait behind each other in the
     /// port's queue, and not in front of established connections.
     private static let maxConnectionsPerPoll = 4
-    /// The messages and the ends of the 64 streams of one turn.
+    /// Maximum number of reads per turn: one message and the end of input for each of 64 new streams.
     private static let maxMessagesPerTurn = 128
     /// Time in nanoseconds that the messages of a connection may take between two of its turns.
     private static let maxEarlyNanoseconds: UInt64 = 10_000_000
@@ -22,9 +22,9 @@ extension GRPCServer {
 
     /// Whether a connection may take its turn.
     ///
-    /// No input is read while requests wait in the core, where those of other clients would queue behind them. New
-    /// streams also wait for the completions of earlier streams. A client could otherwise open and reset streams faster
-    /// than their calls are released, and no budget counts these calls.
+    /// No input is read while requests wait in the core, because other clients' requests would be delayed.
+    /// New streams also wait for the completions of earlier streams. A client could otherwise open and reset streams
+    /// faster than the calls are released, and no budget counts these calls.
     private var permitsInput: Bool { owedCompletionCount <= Self.maxOwedCompletionCount && !events.hasRequests }
 
     func admitConnections() {
@@ -67,8 +67,9 @@ extension GRPCServer {
         return completions
     }
 
-    /// Handles messages between the turns of their connections, and returns their number. A stream of renewals
-    /// continues after each response, and would otherwise advance by one message per round of turns.
+    /// Handles stream messages between a connection's turns. Returns the number of messages.
+    ///
+    /// A stream of renewals continues after each response, and would otherwise advance by one message per round.
     private func deliverEarlyMessages<Handler: CallHandler>(_ handler: Handler) -> Int {
         var count = assignReads(handler)
         while let connection = earlyConnections.popFirst() {
@@ -81,8 +82,8 @@ extension GRPCServer {
         return count
     }
 
-    /// Passes the messages of a connection's streams to the handler until its turn is over, and returns their number.
-    /// A message can take milliseconds, which must delay only its own connection.
+    /// Passes a connection's stream messages to the handler until the turn is over. Returns the number of messages.
+    /// Decoding a message can take milliseconds, so each connection has its own queue.
     private func deliverMessages<Handler: CallHandler>(of connection: ClientConnection, _ handler: Handler) -> Int {
         var count = assignReads(handler, during: connection)
         while let read = connection.reads.popFirst() {

@@ -20,7 +20,7 @@ struct OpenLog {
     var beginsWithRestoredSnapshot = false
     /// The incomplete write that was removed from the end of the log; nil if there was none.
     var truncation: WALTruncation?
-    /// Whether the last entries are those of `--force-new-cluster`, without the state that commits them.
+    /// Whether the log ends with changes of `--force-new-cluster` that lack their state record.
     var endsWithInterruptedForce = false
 
     var lastIndex: UInt64 { snapshot.index + UInt64(entries.count) }
