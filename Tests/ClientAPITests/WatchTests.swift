@@ -131,20 +131,24 @@ import Watch
     @Test func aFloodOfRequestsIsSlowedDown() throws {
         try TestMember.with(.gRPC) { member in
             let call = member.client.openStream(Self.path, readsAutomatically: false)
-            let request = create(String(repeating: "k", count: 10_000))
-            for _ in 0..<2000 { member.client.send(call, message: request) }
-            for _ in 0..<500 { member.turn() }
-            let count = member.node.watches.counters.watcherCount
-            #expect(count > 0 && count < 1900, "\(count) watches were created")
-            // The server continues when the client reads the responses.
-            var responseCount = 0
-            member.client.read(call)
-            while responseCount < 2000 {
-                _ = try member.nextMessage(of: call)
-                responseCount += 1
-                member.client.read(call)
+            member.client.send(call, message: create("large"))
+            for _ in 0..<5000 where member.node.watches.counters.watcherCount == 0 { member.turn() }
+            // The events fill the client's window, which would have room for all responses.
+            for _ in 0..<10 { _ = try member.put("large", String(repeating: "v", count: 1_000_000)) }
+            for _ in 0..<2000 { member.client.send(call, message: create("key")) }
+            var count = -1
+            while count < member.node.watches.counters.watcherCount {
+                count = member.node.watches.counters.watcherCount
+                for _ in 0..<200 { member.turn() }
             }
-            #expect(member.node.watches.counters.watcherCount == 2000)
+            #expect(count > 1 && count < 20, "\(count) watches were created")
+            // The server continues when the client reads the responses.
+            var createdCount = 0
+            while createdCount < 2001 {
+                member.client.read(call)
+                if try WatchResponse(decoding: member.nextMessage(of: call)).created { createdCount += 1 }
+            }
+            #expect(member.node.watches.counters.watcherCount == 2001)
         }
     }
 

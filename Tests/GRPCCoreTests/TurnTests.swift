@@ -89,6 +89,21 @@ import Testing
         }
     }
 
+    /// A busy server polls a few hundred times per second, which would be too slow for a stream of renewals.
+    @Test func aStreamReceivesAndSendsManyMessagesPerPoll() throws {
+        var settings = GRPCServerSettings()
+        settings.turnNanoseconds = 10 * second
+        try withServer(settings: settings) { server, _ in
+            let connection = RawConnection(port: server.port)
+            connection.write(Frames.preface + Frames.settings + Frames.headers(path: TestMethod.stream.path, stream: 1))
+            try #require(server.wait { $0.opened.count == 1 })
+            let firstRound = server.rounds.value
+            connection.write(Frames.frame(type: 0, flags: 0, stream: 1, Bytes(repeating: 0, count: 5 * 1000)))
+            #expect(server.wait { $0.sendsCompleted == 1000 })
+            withExtendedLifetime(connection) { #expect(server.rounds.value - firstRound < 100) }
+        }
+    }
+
     @Test func connectionsAreReadWhileEveryRoundIsLongAndHasAWakeUp() async {
         await #expect(processExitsWith: .success) {
             let server = try TestServer()

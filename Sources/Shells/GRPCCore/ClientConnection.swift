@@ -32,6 +32,8 @@ final class ClientConnection {
     private(set) lazy var peer = socket.origin.peer
     /// Whether the connection is in the server's queue of turns.
     var isQueued = false
+    /// Whether the connection is in the server's `earlyConnections`.
+    var isQueuedEarly = false
     /// Completed reads that wait, at most one per stream. The connection stays in the queue of turns meanwhile.
     var reads = Deque<CoreEvents.Completion>()
     /// Time in nanoseconds spent on stream messages since the connection's last turn.

@@ -73,6 +73,7 @@ extension GRPCServer {
     private func deliverEarlyMessages<Handler: CallHandler>(_ handler: Handler) -> Int {
         var count = assignReads(handler)
         while let connection = earlyConnections.popFirst() {
+            connection.isQueuedEarly = false
             let start = martlet_monotonic_now()
             count += deliverMessages(of: connection, handler)
             connection.earlyNanoseconds += martlet_monotonic_now() - start
@@ -112,7 +113,9 @@ extension GRPCServer {
             connection.reads.append(read)
             if connection === turn { continue }
             schedule(connection)
-            if connection.reads.count == 1, connection.earlyNanoseconds < Self.maxEarlyNanoseconds {
+            if connection.reads.count == 1, connection.earlyNanoseconds < Self.maxEarlyNanoseconds,
+                !exchange(&connection.isQueuedEarly, with: true)
+            {
                 earlyConnections.append(connection)
             }
         }

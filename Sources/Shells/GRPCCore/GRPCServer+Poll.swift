@@ -23,8 +23,7 @@ extension GRPCServer {
         turnStart = now
         watchWaitingCalls()
         var completions = endExpiredCalls(handler)
-        sendResponses()
-        completions += completeBatches(handler)
+        completions += continueStreams(handler)
         let hasWork = completions > 0 || !turns.isEmpty || !events.isEmpty || !connectionPort.isEmpty
         let waitNanoseconds = hasWork ? 0 : nanosecondsToNextWork(max: timeoutNanoseconds)
         poller.poll(timeoutNanoseconds: waitNanoseconds)
@@ -49,6 +48,19 @@ extension GRPCServer {
             if isTurnOver { break }
         }
         return count
+    }
+
+    /// Sends responses and handles their completions until the turn is over. Returns the number of completions.
+    ///
+    /// A stream has one message in flight. Without the repetition, a busy server would send one message per poll.
+    private func continueStreams<Handler: CallHandler>(_ handler: Handler) -> Int {
+        var total = 0
+        while true {
+            sendResponses()
+            let count = completeBatches(handler)
+            total += count
+            if count == 0 || isTurnOver { return total }
+        }
     }
 
     /// Handles completed batches for at most `turnNanoseconds`. Returns the number of batches that concern the handler.
