@@ -1,9 +1,11 @@
-import ClientAPI
+import Apply
 import EtcdMessages
 import GRPCCore
 import Node
 import Primitives
 import Testing
+
+@testable import ClientAPI
 
 @Suite struct LeaseKeepAliveTests {
     private static let path = "/etcdserverpb.Lease/LeaseKeepAlive"
@@ -66,6 +68,82 @@ import Testing
             let status = try member.end(of: call)
             #expect(status.error == EtcdError(.internal, text))
             #expect(member.services.failedRenewalStreamCount == 1 && member.services.failedWatchStreamCount == 0)
+        }
+    }
+
+    private func openSlowStream(_ member: TestMember, renewalCount: Int) -> CallID {
+        let call = member.client.openStream(
+            Self.path, metadata: [], timeoutNanoseconds: 60_000_000_000, readsAutomatically: false)
+        for _ in 0..<renewalCount { member.client.send(call, message: request(7)) }
+        return call
+    }
+
+    /// With one renewal per response, the leases of a stream would expire on a busy member.
+    @Test func renewalsDoNotWaitForEarlierResponses() throws {
+        try TestMember.with { member in
+            try grant(member, 7, seconds: 100)
+            let call = openSlowStream(member, renewalCount: 100)
+            member.client.halfClose(call)
+            member.runUntilIdle()
+            #expect(member.node.leases.counters.renewedCount == LeaseKeepAliveService.windowCount)
+            #expect(try member.readAll(call).count == 100)
+            #expect(try member.end(of: call).isSuccess)
+        }
+    }
+
+    @Test func anErrorFollowsTheEarlierResponsesAndEndsTheRenewals() throws {
+        try TestMember.with { member in
+            try grant(member, 7, seconds: 100)
+            let call = openSlowStream(member, renewalCount: 5)
+            for message in [[0xff], request(7)] { member.client.send(call, message: message) }
+            member.client.halfClose(call)
+            member.runUntilIdle()
+            #expect(try member.readAll(call).count == 5)
+            #expect(try member.end(of: call).error.code == .internal)
+            #expect(member.node.leases.counters.renewedCount == 5)
+        }
+    }
+
+    /// The renewal of an expired lease waits for the revocation, which the stalled log delays.
+    private func delayRenewals(_ member: TestMember) throws {
+        try grant(member, 7, seconds: 10)
+        member.isLogStalled = true
+        member.advance(seconds: 11)
+    }
+
+    @Test func aFastRenewalDoesNotOvertakeASlowOne() throws {
+        try TestMember.with { member in
+            try grant(member, 8, seconds: 100)
+            try delayRenewals(member)
+            let call = member.client.openStream(Self.path)
+            for id: Int64 in [7, 8] { member.client.send(call, message: request(id)) }
+            for _ in 0..<5 { member.turn() }
+            #expect(member.node.leases.counters.renewedCount == 1 && member.takeMessages(of: call).isEmpty)
+            member.isLogStalled = false
+            #expect(try [next(member, call).ttl, next(member, call).ttl] == [0, 100])
+        }
+    }
+
+    @Test func streamsShareALimitButEachKeepsOneRenewal() throws {
+        try TestMember.with { member in
+            try grant(member, 8, seconds: 100)
+            try delayRenewals(member)
+            let window = LeaseKeepAliveService.windowCount
+            let slow = (0..<LeaseKeepAliveService.maxOverlappingCount / window).map { _ in
+                openSlowStream(member, renewalCount: window)
+            }
+            for _ in 0..<5 { member.turn() }
+            func renewedCountOfNewStream() -> Int {
+                let before = member.node.leases.counters.renewedCount
+                let call = openSlowStream(member, renewalCount: 0)
+                for _ in 0..<10 { member.client.send(call, message: request(8)) }
+                for _ in 0..<5 { member.turn() }
+                return Int(member.node.leases.counters.renewedCount - before)
+            }
+            #expect(renewedCountOfNewStream() == 1)
+            for call in slow { member.client.cancel(call) }
+            member.turn()
+            #expect(renewedCountOfNewStream() == 10)
         }
     }
 

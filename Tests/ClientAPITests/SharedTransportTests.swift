@@ -76,6 +76,19 @@ import Testing
         #expect(round(1) == [[2]])
     }
 
+    @Test func theResponsesToRenewalsAndTheirEndWaitInTheFrontEnd() {
+        for method in [EtcdMethod.watch, .leaseKeepAlive] { _ = clients[0].openStream(method.path) }
+        round(0)
+        for call in handler.calls {
+            for number in UInt8(0)..<100 where shared.canSend(call) {
+                shared.send(call, prefix: RawSpan(), body: [number])
+            }
+            shared.finish(call)
+        }
+        #expect(round(0) == [[0]] + (0..<LeaseKeepAliveService.windowCount).map { [UInt8($0)] })
+        #expect(clients[0].openCalls.isEmpty)
+    }
+
     @Test func messagesThatCrossAPauseAreHeldInOrder() {
         handler.onMessage = shared.pauseReads
         let stream = clients[1].openStream(EtcdMethod.watch.path)

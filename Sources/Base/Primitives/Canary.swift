@@ -123,6 +123,8 @@
     case leaseCheckpointLost
     /// A follower lists the keys of a lease before it has applied all committed entries.
     case leaseKeysOutdated
+    /// A stream sends the responses to renewals in the order of their completion.
+    case renewalsOvertake
     /// A leader with a full backend revokes a lease that its waiting entries revoke and grant again.
     case waitingRevocationsIgnored
     /// A client receives a lock although another one has it.

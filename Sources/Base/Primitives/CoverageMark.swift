@@ -85,6 +85,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case nodeLeaseClockStopped
     /// A renewal arrived after its lease had expired.
     case nodeRenewalTooLate
+    /// A renewal was completed before an earlier renewal of its stream.
+    case renewalCompletedEarly
     /// Revoking an expired lease failed and was retried.
     case nodeRevocationRetried
     /// An expired lease was not revoked, because a committed revocation of it waited for the backend.
@@ -203,6 +205,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case bootstrapRegistryRetried
     /// A call passed through the JSON gateway.
     case gatewayCallOpened
+    /// A command for a front end waited for a message in flight.
+    case frontEndCommandPostponed
     /// A member compacted its history, because space was low.
     case spaceCompacted
     /// A member defragmented its backend on its own.

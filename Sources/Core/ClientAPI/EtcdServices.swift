@@ -171,23 +171,20 @@ package final class EtcdServices: CallHandler {
         return isValid
     }
 
-    /// Sends the node's response to a request. The responses to requests of a stream or of the lock manager are
-    /// processed there.
+    /// Sends the node's response to a request. The renewal service and the lock manager process the responses to their
+    /// own requests.
     package func respond(to token: RequestToken, _ result: Result<EncodedResponse, EtcdError>) {
         if token.requester == .lock {
             locks.responseReceived(token, result)
             executeLockEffects()
             return
         }
-        let call = CallID(token)
-        if let stream = stream(call) {
-            do throws(EtcdError) {
-                try stream.responseReceived(call, result)
-            } catch {
-                fail(call, error)
-            }
+        if token.requester == .renewal {
+            if let call = renewals.complete(token, result) { send(on: call) }
             return
         }
+        let call = CallID(token)
+        if case .success = result { assertAlways(stream(call) == nil, "a stream fetches its messages") }
         switch result {
         // The node has charged its own responses, but not those of the lock manager.
         case .success(let response) where node.responses.isLarge(byteCount: response.body.count, token):
@@ -360,7 +357,7 @@ package final class EtcdServices: CallHandler {
     }
 
     package func streamHalfClosed(_ call: CallID) {
-        if stream(call)?.endsWithRequests == true { finish(call) }
+        if let stream = stream(call) { update(call, stream, to: stream.requestsEnded(call, error: nil)) }
     }
 
     package func sendCompleted(_ call: CallID) {
@@ -378,16 +375,21 @@ package final class EtcdServices: CallHandler {
             audit?.streamReceived(call, message, error)
             if stream === watches { failedWatchStreamCount &+= 1 }
             if stream === renewals { failedRenewalStreamCount &+= 1 }
-            fail(call, error)
+            update(call, stream, to: stream.requestsEnded(call, error: error))
         }
     }
 
     /// Sends the next message of a stream, if there is one and the transport accepts it.
     private func send(on call: CallID) {
         guard let stream = stream(call), transports[call].canSend(call) else { return }
-        switch stream.sendNext(call) {
+        update(call, stream, to: stream.sendNext(call))
+    }
+
+    private func update(_ call: CallID, _ stream: any StreamService, to state: StreamState) {
+        switch state {
         case .open: updateReads(call, stream)
         case .complete: finish(call)
+        case .failed(let error): fail(call, error)
         }
     }
 

@@ -1,4 +1,5 @@
 internal import Auth
+internal import DequeModule
 internal import EtcdMessages
 internal import MVCC
 internal import Node
@@ -9,39 +10,33 @@ internal import Store
 ///
 /// A service only sends messages. `EtcdServices` pauses, resumes and ends its streams.
 protocol StreamService: AnyObject {
-    /// Whether a stream ends after the client's last message. By default, it continues.
-    var endsWithRequests: Bool { get }
     /// Called when a client opens a stream.
     func opened(_ call: CallID)
     /// Returns whether the client's next message may be read. By default, it may.
     func acceptsMessage(_ call: CallID) -> Bool
-    /// Processes a message from the client. An error ends the stream with that status.
+    /// Processes a message from the client. An error ends the client's messages.
     func received(_ message: RawSpan, _ call: CallID) throws(EtcdError)
+    /// Called after the client's last message, or with the error of a message. By default, only an error ends the
+    /// stream.
+    func requestsEnded(_ call: CallID, error: EtcdError?) -> StreamState
     /// Sends the next message, if there is one. Called only when the transport can accept it.
     func sendNext(_ call: CallID) -> StreamState
-    /// Processes the node's response to a request of the stream. An error ends the stream with that status.
-    func responseReceived(_ call: CallID, _ result: Result<EncodedResponse, EtcdError>) throws(EtcdError)
     /// Releases all state of a stream that ends, in whichever way. The stream may have been rejected before `opened`.
     func ended(_ call: CallID)
 }
 
 /// The state of the server's side of a stream.
-enum StreamState {
+enum StreamState: Equatable {
     case open
     /// The last message was sent.
     case complete
+    case failed(EtcdError)
 }
 
 extension StreamService {
-    var endsWithRequests: Bool { false }
     func opened(_ call: CallID) {}
     func acceptsMessage(_ call: CallID) -> Bool { true }
-
-    /// Ends the stream with an error. Messages are not responses: `sendNext` fetches them.
-    func responseReceived(_ call: CallID, _ result: Result<EncodedResponse, EtcdError>) throws(EtcdError) {
-        guard case .failure(let error) = result else { unreachable("the stream made no request") }
-        throw error
-    }
+    func requestsEnded(_ call: CallID, error: EtcdError?) -> StreamState { error.map { .failed($0) } ?? .open }
 
     /// Decodes a message of a stream. Errors have grpc-go's text for streams, which differs from that for unary calls.
     func decode<Request: EtcdMessage>(
@@ -101,44 +96,93 @@ final class WatchService: StreamService {
 
 /// `etcdserverpb.Lease/LeaseKeepAlive` (etcd v3.6 `server/etcdserver/api/v3rpc/lease.go`).
 ///
-/// Each stream has at most one request in progress: the next one is read after the response to the previous one was
-/// sent.
+/// A client renews all its leases on one stream, and each renewal needs several iterations of the loop. The renewals of
+/// a stream therefore overlap. Their responses and the end of the stream keep the order of the requests, as in etcd.
 final class LeaseKeepAliveService: StreamService {
+    private struct Stream {
+        /// The renewals whose responses were not sent, in order. The result is nil while the node has the renewal.
+        var renewals: Deque<(token: RequestToken, result: Result<EncodedResponse, EtcdError>?)> = []
+        /// The state after the last of these responses.
+        var end = StreamState.open
+    }
+
+    /// Maximum number of unsent responses of a stream. On a follower, each renewal needs a connection to the leader.
+    static let windowCount = 32
+    /// Number of renewals in the node above which each stream has only one.
+    static let maxOverlappingCount = 4096
+
     private let node: Node
     private let responder: Responder
     private let decoder = MessageDecoder()
-    /// The streams that wait for the node's response.
-    private var renewing: Set<CallID> = []
+    private var streams: [CallID: Stream] = [:]
+    /// The streams of the renewals in the node.
+    private var calls: [RequestToken: CallID] = [:]
+    private var lastTokenNumber: UInt64 = 0
 
     init(node: Node, responder: Responder) {
         self.node = node
         self.responder = responder
     }
 
+    func opened(_ call: CallID) { streams[call] = Stream() }
+
+    func acceptsMessage(_ call: CallID) -> Bool {
+        guard let stream = streams[call], stream.end == .open else { return false }
+        return stream.renewals.count < (calls.count < Self.maxOverlappingCount ? Self.windowCount : 1)
+    }
+
     func received(_ message: RawSpan, _ call: CallID) throws(EtcdError) {
         let request = try decode(decoder, LeaseKeepAliveRequest.self, message)
         try node.check(.leaseKeepAlive(LeaseID(request.id)), responder.sender(of: call))
-        assertAlways(renewing.insert(call).inserted, "a stream has one renewal in progress")
-        node.leases.keepAlive(LeaseID(request.id), RequestToken(call))
+        assertAlways(streams[call]?.renewals.count ?? .max < Self.windowCount, "a full window pauses the stream")
+        lastTokenNumber += 1
+        let token = RequestToken(.renewal, lastTokenNumber)
+        streams[call]?.renewals.append((token, nil))
+        calls[token] = call
+        node.leases.keepAlive(LeaseID(request.id), token)
     }
 
-    func acceptsMessage(_ call: CallID) -> Bool {
-        !renewing.contains(call) && responder.transport(of: call).canSend(call)
+    func requestsEnded(_ call: CallID, error: EtcdError?) -> StreamState {
+        streams[call]?.end = error.map { .failed($0) } ?? .complete
+        return state(of: call)
     }
 
-    /// The last response was already sent, because reads are paused until then.
-    var endsWithRequests: Bool { true }
-
-    func responseReceived(_ call: CallID, _ result: Result<EncodedResponse, EtcdError>) throws(EtcdError) {
-        renewing.remove(call)
-        let response = try result.get()
-        responder.send(call, revision: response.revision, body: response.body)
+    /// Stores the node's result of a renewal, and returns its stream; nil if the stream has ended.
+    func complete(_ token: RequestToken, _ result: Result<EncodedResponse, EtcdError>) -> CallID? {
+        guard let call = calls.removeValue(forKey: token) else { return nil }
+        guard let index = streams[call]?.renewals.firstIndex(where: { $0.token == token }),
+            let first = streams[call]?.renewals.firstIndex(where: { $0.result == nil })
+        else { unreachable("a stream lists its renewals in the node") }
+        streams[call]?.renewals[index].result = result
+        if first < index {
+            reached(.renewalCompletedEarly)
+            if Canary.renewalsOvertake.isChosen { streams[call]?.renewals.swapAt(first, index) }
+        }
+        return call
     }
 
-    func sendNext(_ call: CallID) -> StreamState { .open }
+    func sendNext(_ call: CallID) -> StreamState {
+        while responder.transport(of: call).canSend(call), let result = streams[call]?.renewals.first?.result {
+            switch result {
+            case .success(let response): responder.send(call, revision: response.revision, body: response.body)
+            case .failure(let error): return .failed(error)
+            }
+            streams[call]?.renewals.removeFirst()
+        }
+        return state(of: call)
+    }
 
-    /// A renewal in progress continues; its response is discarded.
-    func ended(_ call: CallID) { renewing.remove(call) }
+    private func state(of call: CallID) -> StreamState {
+        guard let stream = streams[call], stream.renewals.isEmpty else { return .open }
+        return stream.end
+    }
+
+    func ended(_ call: CallID) {
+        for (token, result) in streams.removeValue(forKey: call)?.renewals ?? [] where result == nil {
+            calls[token] = nil
+            node.cancel(token)
+        }
+    }
 }
 
 /// `etcdserverpb.KV/RangeStream` (etcd v3.7 `server/etcdserver/api/v3rpc/key.go`): sends a range in chunks, at the

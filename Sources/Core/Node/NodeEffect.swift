@@ -74,6 +74,8 @@ package struct RequestToken: RawRepresentable, Hashable, Sendable {
         case peer
         /// A request of this member itself.
         case member
+        /// One of the renewals on a client's stream.
+        case renewal
     }
 
     package var rawValue: UInt64

@@ -153,7 +153,7 @@ package final class Replica {
 
     private func respond(_ token: RequestToken, _ result: Result<EncodedResponse, EtcdError>) {
         switch token.requester {
-        case .call, .lock: services.respond(to: token, result)
+        case .call, .lock, .renewal: services.respond(to: token, result)
         case .monitoring: monitoring.complete(token, result)
         case .peer: peerAPI.complete(token, result)
         case .member: unreachable("the node handles the results of its own requests")

@@ -26,11 +26,11 @@ package protocol CallTransport: AnyObject {
 
     // MARK: Streams
 
-    /// Returns whether `send` may be called: the call is in progress, and none of its messages is in flight.
+    /// Returns whether `send` may be called: the call is in progress, and has room for another message in flight. Most
+    /// streams have room for one.
     func canSend(_ call: CallID) -> Bool
 
-    /// Sends a message on a stream, in two parts as in `respond`. The next one may follow after
-    /// `CallHandler.sendCompleted`.
+    /// Sends a message on a stream, in two parts as in `respond`. `CallHandler.sendCompleted` follows each message.
     func send(_ call: CallID, prefix: RawSpan, body: Bytes)
 
     /// Sends a large message on a stream. By default, the body is copied.

@@ -1,3 +1,4 @@
+internal import DequeModule
 package import Primitives
 
 /// One of several transports of a member, each on its own thread. It records the events of its calls, which
@@ -43,6 +44,8 @@ package final class FrontEnd: CallHandler {
     private(set) var events: [(call: CallID, event: Event)] = []
     private(set) var messages: Bytes = []
     private var lastOrigin: CallOrigin?
+    /// For each open stream with a message in flight, the further messages and the end of the stream.
+    private var waiting: [CallID: Deque<Command.Action>] = [:]
 
     package init(number: Int, transport: any Transport) {
         self.number = number
@@ -58,21 +61,41 @@ package final class FrontEnd: CallHandler {
 
     /// Executes commands. The transport ignores those for calls that have ended in the meantime.
     package func execute(_ commands: [Command]) {
-        for command in commands {
-            let call = command.call
-            switch command.action {
-            case .respond(let prefix, let body):
-                unsafe transport.respond(to: call, prefix: prefix.span.bytes, body: body)
-            case .respondLarge(let prefix, let body):
-                unsafe transport.respond(to: call, prefix: prefix.span.bytes, body: body)
-            case .send(let prefix, let body): unsafe transport.send(call, prefix: prefix.span.bytes, body: body)
-            case .sendLarge(let prefix, let body): unsafe transport.send(call, prefix: prefix.span.bytes, body: body)
-            case .discard: transport.discard(call)
-            case .fail(let error): transport.fail(call, error)
-            case .finish: transport.finish(call)
-            case .pauseReads: transport.pauseReads(call)
-            case .resumeReads: transport.resumeReads(call)
-            }
+        for command in commands where !postpone(command) { execute(command.action, command.call) }
+    }
+
+    /// Returns true if a command waits for the messages before it.
+    private func postpone(_ command: Command) -> Bool {
+        switch command.action {
+        case .send, .sendLarge: if waiting[command.call] == nil { return false }
+        case .fail, .finish: if waiting[command.call]?.isEmpty != false { return false }
+        case .respond, .respondLarge, .discard, .pauseReads, .resumeReads: return false
+        }
+        reached(.frontEndCommandPostponed)
+        waiting[command.call]?.append(command.action)
+        return true
+    }
+
+    private func execute(_ action: Command.Action, _ call: CallID) {
+        switch action {
+        case .respond(let prefix, let body): unsafe transport.respond(to: call, prefix: prefix.span.bytes, body: body)
+        case .respondLarge(let prefix, let body):
+            unsafe transport.respond(to: call, prefix: prefix.span.bytes, body: body)
+        case .send(let prefix, let body):
+            if transport.canSend(call) { waiting[call] = [] }
+            unsafe transport.send(call, prefix: prefix.span.bytes, body: body)
+        case .sendLarge(let prefix, let body):
+            if transport.canSend(call) { waiting[call] = [] }
+            unsafe transport.send(call, prefix: prefix.span.bytes, body: body)
+        case .discard: transport.discard(call)
+        case .fail(let error):
+            waiting[call] = nil
+            transport.fail(call, error)
+        case .finish:
+            waiting[call] = nil
+            transport.finish(call)
+        case .pauseReads: transport.pauseReads(call)
+        case .resumeReads: transport.resumeReads(call)
         }
     }
 
@@ -93,8 +116,18 @@ package final class FrontEnd: CallHandler {
         events.append((call, .streamMessage(store(message))))
     }
     package func streamHalfClosed(_ call: CallID) { events.append((call, .streamHalfClosed)) }
-    package func sendCompleted(_ call: CallID) { events.append((call, .sendCompleted)) }
-    package func callEnded(_ call: CallID) { events.append((call, .callEnded)) }
+
+    package func sendCompleted(_ call: CallID) {
+        events.append((call, .sendCompleted))
+        guard var actions = waiting.removeValue(forKey: call), let next = actions.popFirst() else { return }
+        execute(next, call)
+        waiting[call]? = actions
+    }
+
+    package func callEnded(_ call: CallID) {
+        waiting[call] = nil
+        events.append((call, .callEnded))
+    }
 
     private func store(_ message: RawSpan) -> Range<Int> {
         unsafe message.withUnsafeBytes { unsafe messages.append(contentsOf: $0) }

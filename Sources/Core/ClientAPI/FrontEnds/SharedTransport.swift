@@ -13,7 +13,8 @@ package final class SharedTransport: CallTransport, ClientCertificates {
         var origin: CallOrigin?
         /// Nil once the handler knows that the call has ended.
         var method: MethodIndex?
-        var isSending = false
+        /// Number of messages whose completion the front end has not reported.
+        var sendingCount = 0
         var isPaused = false
         /// The few messages that the front end received before it paused the stream. Nil is the end of the client's
         /// messages.
@@ -90,7 +91,7 @@ package final class SharedTransport: CallTransport, ClientCertificates {
             if isHolding(slot) { slots[slot].held.append(nil) } else { handler.streamHalfClosed(call) }
         case .sendCompleted:
             guard let slot = openSlot(call) else { return }
-            slots[slot].isSending = false
+            slots[slot].sendingCount -= 1
             handler.sendCompleted(call)
         case .callEnded:
             guard let slot = openSlot(call) else { return }
@@ -140,9 +141,15 @@ package final class SharedTransport: CallTransport, ClientCertificates {
 
     package func fail(_ call: CallID, _ error: EtcdError) { end(call, with: .fail(error)) }
     package func finish(_ call: CallID) { end(call, with: .finish) }
-    package func canSend(_ call: CallID) -> Bool { openSlot(call).map { !slots[$0].isSending } ?? false }
-
     package func discard(_ call: CallID) { add(.discard, call) }
+
+    /// The short responses to renewals can wait in the front end. Under load, one response per exchange with the front
+    /// end would let leases expire.
+    package func canSend(_ call: CallID) -> Bool {
+        guard let slot = openSlot(call) else { return false }
+        let isRenewal = slots[slot].method?.rawValue == EtcdMethod.leaseKeepAlive.rawValue
+        return slots[slot].sendingCount < (isRenewal ? LeaseKeepAliveService.windowCount : 1)
+    }
 
     package func send(_ call: CallID, prefix: RawSpan, body: Bytes) {
         send(.send(prefix: Bytes(copying: prefix), body), on: call)
@@ -154,7 +161,7 @@ package final class SharedTransport: CallTransport, ClientCertificates {
 
     private func send(_ action: FrontEnd.Command.Action, on call: CallID) {
         guard let slot = openSlot(call) else { return }
-        slots[slot].isSending = true
+        slots[slot].sendingCount += 1
         add(action, call)
     }
 

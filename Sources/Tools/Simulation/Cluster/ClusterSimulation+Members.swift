@@ -93,7 +93,7 @@ extension ClusterSimulation {
         // The history of a cluster takes the order of transactions from the committed log.
         _ = member.takeLateTransactions()
         try noteApplied(member, host)
-        for (token, result) in member.takeResults() { try handleResult(token, result, host) }
+        for (token, result) in try member.takeResults() { try handleResult(token, result, host) }
         try takeSnapshots(member)
         try notifyStreams(of: member, at: position)
         for (number, response) in member.takeHealthResponses() {

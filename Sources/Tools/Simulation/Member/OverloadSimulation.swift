@@ -44,7 +44,7 @@ struct OverloadSimulation {
             member.call(.put, put, CallNumber(rawValue: 0))
             while let actor = member.runnableActors.first { member.run(actor) }
         }
-        _ = member.takeResults()
+        _ = try member.takeResults()
     }
 
     private static func start(_ disk: SimulatedDisk, _ clock: SimulatedClock, _ settings: OverloadRun.Settings)
@@ -123,7 +123,7 @@ struct OverloadSimulation {
     }
 
     private mutating func checkResults() throws(SimulationFailure) {
-        for (number, result) in member.takeResults() {
+        for (number, result) in try member.takeResults() {
             if try reads.check(number, result, round: round) { continue }
             guard let client = pending.removeValue(forKey: number)?.client else {
                 throw SimulationFailure("a second response")

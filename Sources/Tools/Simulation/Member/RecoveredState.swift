@@ -103,7 +103,7 @@ struct Recovery {
         let number = CallNumber(rawValue: .max)
         member.call(.put, request, number)
         for _ in 0..<1000 {
-            if let result = member.takeResults().first(where: { $0.number == number })?.result {
+            if let result = try member.takeResults().first(where: { $0.number == number })?.result {
                 guard case .success(let response) = result, response.revision == state.revision + 1 else {
                     throw SimulationFailure("unexpected result of a put after the start: \(result)")
                 }

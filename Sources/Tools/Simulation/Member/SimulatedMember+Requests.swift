@@ -69,7 +69,7 @@ extension SimulatedMember {
     }
 
     /// Returns the results of calls since the last call of this function, in order.
-    func takeResults() -> [SimulatedTransport.Result] { transport.takeResults() }
+    func takeResults() throws(SimulationFailure) -> [SimulatedTransport.Result] { try transport.takeResults() }
 
     /// Returns the snapshots that clients began to receive since the last call.
     func takeStartedSnapshots() -> [CallNumber] { transport.takeStartedSnapshots() }

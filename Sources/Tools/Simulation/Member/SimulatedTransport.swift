@@ -30,19 +30,22 @@ final class SimulatedTransport: CallTransport {
         var isFinished = false
         /// The received part of a snapshot.
         var snapshot: Bytes = []
+        /// The client of a stream of renewals.
+        var renewals: PipelinedRenewals?
+        /// True if the member has yet to learn that no message follows `requests`.
+        var isHalfClosing = false
     }
 
     private enum Event {
         case opened(CallID)
         /// The client has sent a message on a bidirectional stream, or the stream is no longer paused.
         case request(CallID)
-        case halfClosed(CallID)
         case read(CallID)
         case cancelled(CallID)
 
         var call: CallID {
             switch self {
-            case .opened(let id), .request(let id), .halfClosed(let id), .read(let id), .cancelled(let id): id
+            case .opened(let id), .request(let id), .read(let id), .cancelled(let id): id
             }
         }
     }
@@ -57,6 +60,8 @@ final class SimulatedTransport: CallTransport {
     private var startedSnapshots: [CallNumber] = []
     private var snapshots: [(number: CallNumber, bytes: Bytes)] = []
     private var readyStreams: [CallNumber] = []
+    /// A response that a client has found to be wrong.
+    private var violation: String?
     /// True if new calls are rejected, because the member shuts down.
     var isDraining = false
     var unread = UnreadMessages()
@@ -77,10 +82,17 @@ final class SimulatedTransport: CallTransport {
         guard !isDraining else { return results.append((number, .failure(.stopped))) }
         let slot = freeSlots.popLast() ?? slots.count
         if slot == slots.count { slots.append((0, nil)) }
-        slots[slot].call = Call(
+        var call = Call(
             number: number, method: method, sender: sender,
             usesGateway: gateway?.serves(method, number, sender) == true,
             requests: message.map { [$0] } ?? [])
+        if method == .leaseKeepAlive, let message {
+            let renewals = PipelinedRenewals(after: message, number)
+            call.requests = Deque(renewals.requests)
+            call.renewals = renewals
+            call.isHalfClosing = true
+        }
+        slots[slot].call = call
         let id = CallID(index: UInt32(slot), generation: slots[slot].generation)
         ids[number] = id
         events.append(.opened(id))
@@ -107,7 +119,8 @@ final class SimulatedTransport: CallTransport {
     }
 
     /// Returns the results since the last call, in order.
-    func takeResults() -> [Result] {
+    func takeResults() throws(SimulationFailure) -> [Result] {
+        if let violation { throw SimulationFailure(violation) }
         if results.isEmpty { return [] }
         defer { results = [] }
         return results
@@ -156,11 +169,13 @@ final class SimulatedTransport: CallTransport {
         switch event {
         case .opened(let id): open(id, handler)
         case .request(let id):
-            guard let call = self[id], !call.isPaused, !call.requests.isEmpty,
-                let message = slots[Int(id.index)].call?.requests.popFirst()
-            else { return }
-            unsafe handler.streamMessage(id, message: message.span.bytes)
-        case .halfClosed(let id): if self[id] != nil { handler.streamHalfClosed(id) }
+            guard let call = self[id], !call.isPaused else { return }
+            if let message = slots[Int(id.index)].call?.requests.popFirst() {
+                unsafe handler.streamMessage(id, message: message.span.bytes)
+            } else if call.isHalfClosing {
+                slots[Int(id.index)].call?.isHalfClosing = false
+                handler.streamHalfClosed(id)
+            }
         case .read(let id):
             guard self[id] != nil else { return }
             slots[Int(id.index)].call?.isSending = false
@@ -177,8 +192,7 @@ final class SimulatedTransport: CallTransport {
         let method = MethodIndex(call.method.rawValue)
         guard call.method.kind != .bidirectional else {
             handler.streamOpened(id, method: method)
-            for _ in call.requests { events.append(.request(id)) }
-            return
+            return scheduleRequests(of: call, id)
         }
         let message = slots[Int(id.index)].call?.requests.popFirst() ?? []
         if call.method.kind == .unary {
@@ -186,6 +200,11 @@ final class SimulatedTransport: CallTransport {
         } else {
             unsafe handler.serverStreamCall(id, method: method, message: message.span.bytes)
         }
+    }
+
+    private func scheduleRequests(of call: Call, _ id: CallID) {
+        events.append(
+            contentsOf: repeatElement(.request(id), count: call.requests.count + (call.isHalfClosing ? 1 : 0)))
     }
 
     /// A call that has not ended for the member.
@@ -236,7 +255,8 @@ final class SimulatedTransport: CallTransport {
 
     func fail(_ id: CallID, _ error: EtcdError) {
         guard let call = self[id] else { return }
-        results.append((call.number, .failure(error)))
+        // The first response was the result of a stream of renewals.
+        if call.renewals?.hasResult != true { results.append((call.number, .failure(error))) }
         end(id)
     }
 
@@ -249,9 +269,11 @@ final class SimulatedTransport: CallTransport {
         slots[slot].call?.isSending = true
         switch call.method {
         case .leaseKeepAlive:
-            results.append((call.number, .success(Self.response(header: prefix, body))))
+            if call.renewals?.hasResult == false {
+                results.append((call.number, .success(Self.response(header: prefix, body))))
+            }
+            if slots[slot].call?.renewals?.receive(body) != true { violation = "a stream of renewals is out of order" }
             events.append(.read(id))
-            events.append(.halfClosed(id))
         case .snapshot:
             if call.snapshot.isEmpty { startedSnapshots.append(call.number) }
             slots[slot].call?.snapshot += body
@@ -270,6 +292,7 @@ final class SimulatedTransport: CallTransport {
 
     func finish(_ id: CallID) {
         guard let call = self[id] else { return }
+        if call.renewals?.isComplete == false { violation = "a stream of renewals has ended before its last response" }
         if call.method == .snapshot { snapshots.append((call.number, call.snapshot)) }
         if call.message == nil { end(id) } else { slots[Int(id.index)].call?.isFinished = true }
     }
@@ -281,7 +304,7 @@ final class SimulatedTransport: CallTransport {
     func resumeReads(_ id: CallID) {
         guard let call = self[id], call.isPaused else { return }
         slots[Int(id.index)].call?.isPaused = false
-        for _ in call.requests { events.append(.request(id)) }
+        scheduleRequests(of: call, id)
     }
 
     var openCalls: [CallID] {

@@ -239,7 +239,7 @@ package final class Simulation {
             history.memberRevokes(revocation.id)
         }
         for (_, txn) in late { try history.proposedLate(txn) }
-        for (token, result) in member.takeResults() {
+        for (token, result) in try member.takeResults() {
             trace.add("result", "\(token.rawValue) \(result)")
             // A member that fails ends its streams.
             if member.stopError != nil, case .failure(.stopped) = result { continue }

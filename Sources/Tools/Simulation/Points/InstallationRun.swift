@@ -277,7 +277,7 @@ final class InstallationRun {
     }
 
     private func takeReplies() throws(SimulationFailure) {
-        for (token, result) in members[0]?.takeResults() ?? [] where token == Self.token {
+        for (token, result) in try members[0]?.takeResults() ?? [] where token == Self.token {
             guard case .success(let reply) = result, awaitsReply, reply.revision == Int64(models.count) else {
                 throw SimulationFailure("unexpected result of a put: \(result)")
             }

@@ -1,0 +1,38 @@
+internal import EtcdMessages
+internal import Primitives
+
+/// A client that sends several renewals and the end of its requests without waiting for responses.
+///
+/// The workload chooses the first renewal. The others are for leases that never exist, and only test the order.
+struct PipelinedRenewals {
+    private let ids: [Int64]
+    private var responseCount = 0
+
+    /// Maximum number of further renewals, which exceeds the window of a stream.
+    private static let maxFurtherCount: UInt64 = 40
+
+    /// Creates the client of a call. One in four calls has further renewals.
+    init(after request: Bytes, _ number: CallNumber) {
+        guard let first = try? LeaseKeepAliveRequest(decoding: request) else { unreachable("the request is a renewal") }
+        let count = number.rawValue.isMultiple(of: 4) ? number.rawValue % (Self.maxFurtherCount + 1) : 0
+        ids = [first.id] + (0..<count).map { Int64.min + Int64($0) }
+    }
+
+    var requests: [Bytes] {
+        ids.map { id in
+            var request = LeaseKeepAliveRequest()
+            request.id = id
+            return request.encoded()
+        }
+    }
+
+    /// Whether the first renewal has its response.
+    var hasResult: Bool { responseCount > 0 }
+    var isComplete: Bool { responseCount == ids.count }
+
+    /// Counts a response, and returns whether it belongs to the next renewal.
+    mutating func receive(_ response: Bytes) -> Bool {
+        defer { responseCount += 1 }
+        return responseCount < ids.count && (try? LeaseKeepAliveResponse(decoding: response))?.id == ids[responseCount]
+    }
+}
