@@ -1,4 +1,5 @@
 import GRPCCore
+import Glibc
 import Primitives
 import Synchronization
 
@@ -53,6 +54,8 @@ struct Seen: Sendable {
 final class TestHandler: CallHandler {
     unowned let server: GRPCServer
     let seen: Mutexed<Seen>
+    /// The time that the end of a call takes.
+    var endMicroseconds: UInt32 = 0
     private var held: [CallID: Bytes] = [:]
     private var remaining: [CallID: Int] = [:]
     private var queued: [CallID: [Bytes]] = [:]
@@ -156,6 +159,7 @@ final class TestHandler: CallHandler {
     }
 
     func callEnded(_ call: CallID) {
+        if endMicroseconds > 0 { usleep(endMicroseconds) }
         held[call] = nil
         remaining[call] = nil
         queued[call] = nil

@@ -200,6 +200,32 @@ import Testing
         }
     }
 
+    /// A turn opens 64 streams, but a poll handles fewer of their ends, or of their messages. No budget counts the calls
+    /// of reset streams.
+    @Test(arguments: [(TestMethod.count, second / 500), (.stream, 0)])
+    func inputWaitsUntilTheCallsOfResetStreamsAreReleased(method: TestMethod, turnNanoseconds: UInt64) throws {
+        var settings = GRPCServerSettings()
+        settings.turnNanoseconds = turnNanoseconds
+        try withServer(settings: settings) { server, _ in
+            server.perform { _, handler in handler.endMicroseconds = 300 }
+            let connection = RawConnection(port: server.port)
+            let streams = (0..<3000 as Range<UInt32>).map { 2 * $0 + 1 }
+            connection.write(Frames.preface + Frames.settings)
+            for group in stride(from: 0, to: streams.count, by: 100).map({ streams[$0..<$0 + 100] }) {
+                let starts = group.flatMap { stream in
+                    Frames.headers(path: method.path, stream: stream)
+                        + Frames.frame(type: 0, flags: 0, stream: stream, [0, 0, 0, 0, 1, UInt8(ascii: "9")])
+                }
+                connection.write(starts + group.flatMap { Frames.frame(type: 3, flags: 0, stream: $0, [0, 0, 0, 8]) })
+            }
+            connection.write(Frames.headers(path: TestMethod.pause.path, stream: 9999))
+            try #require(server.wait { $0.lastMethod == .pause })
+            let slotCount = Mutexed(0)
+            server.perform { server, _ in slotCount.update { $0 = server.slots.count } }
+            withExtendedLifetime(connection) { #expect(slotCount.value < 500) }
+        }
+    }
+
     @Test func theConnectionWithTheMostStreamsIsClosedIfMemoryIsShort() throws {
         let evictionCount = Mutexed(0)
         var settings = GRPCServerSettings()
