@@ -89,6 +89,40 @@ import Testing
         #expect(clients[0].openCalls.isEmpty)
     }
 
+    @Test func aFrontEndReadsOnlyAFewMessagesAhead() {
+        let stream = clients[0].openStream(EtcdMethod.watch.path)
+        for _ in 0..<10 { clients[0].send(stream, message: Bytes(repeating: 97, count: 1000)) }
+        for count in [2, 4, 6] {
+            round(0)
+            #expect(handler.events.count == count)
+        }
+    }
+
+    @Test func longMessagesThatCrossAPauseShareALimit() {
+        handler.onMessage = shared.pauseReads
+        func open(count: Int, byteCount: Int = 1 << 20) -> [CallID] {
+            let streams = (0..<count).map { _ in clients[0].openStream(EtcdMethod.watch.path) }
+            for stream in streams {
+                for count in [1, byteCount] { clients[0].send(stream, message: Bytes(repeating: 97, count: count)) }
+            }
+            for _ in 0..<2 { round(0) }
+            return streams
+        }
+        let fitting = SharedTransport.maxLongByteCount >> 20
+        let streams = open(count: fitting + 4)
+        #expect(clients[0].openCalls.count == fitting && handler.events.count { $0 == "ended" } == 4)
+        _ = open(count: 1, byteCount: 100)
+        #expect(clients[0].openCalls.count == fitting + 1)
+        // Each way to release a message makes room for another one.
+        clients[0].cancel(streams[0])
+        shared.finish(handler.calls[1])
+        shared.resumeReads(handler.calls[2])
+        _ = shared.deliverHeldMessages(to: handler)
+        round(0)
+        _ = open(count: 4)
+        #expect(clients[0].openCalls.count == fitting + 1 - 2 + 3)
+    }
+
     @Test func messagesThatCrossAPauseAreHeldInOrder() {
         handler.onMessage = shared.pauseReads
         let stream = clients[1].openStream(EtcdMethod.watch.path)

@@ -207,6 +207,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case gatewayCallOpened
     /// A command for a front end waited for a message in flight.
     case frontEndCommandPostponed
+    /// A front end paused a stream until the core had received its messages.
+    case frontEndPausedReads
     /// A member compacted its history, because space was low.
     case spaceCompacted
     /// A member defragmented its backend on its own.

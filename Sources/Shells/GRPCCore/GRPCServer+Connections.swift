@@ -62,7 +62,7 @@ extension GRPCServer {
             sendResponses()
             completions += deliverMessages(of: connection, handler)
             if requestByteCount > settings.maxRequestByteCount { limitMemory() }
-            if isTurnOver { break }
+            if isTurnOver || completions >= settings.maxEventCount { break }
         }
         return completions
     }

@@ -202,6 +202,9 @@ package struct GRPCServerSettings: Sendable {
     package var reportEviction: @Sendable (_ address: String, _ byteCount: Int) -> Void = { _, _ in }
     /// Time in nanoseconds after which a `poll` takes no further requests, so that the owner's work continues.
     package var turnNanoseconds: UInt64 = 2_000_000
+    /// Number of requests and messages after which a `poll` serves no further connection. Necessary if the handler
+    /// executes them after the poll, so that their time does not end the turn.
+    package var maxEventCount = Int.max
     /// Waiting time in nanoseconds of a unary call before its cancellation is watched.
     ///
     /// Watching costs an additional completion, which most calls avoid because they receive their response earlier.

@@ -11,12 +11,14 @@ package import Primitives
 package final class FrontEnd: CallHandler {
     package typealias Transport = CallTransport & ClientCertificates
 
-    /// A call of a `CallHandler` function. Ranges are positions in `messages`.
+    /// A call of a `CallHandler` function, or a pause. Ranges are positions in `messages`.
     enum Event {
         case unaryCall(MethodIndex, CallOrigin, Range<Int>)
         case serverStreamCall(MethodIndex, CallOrigin, Range<Int>)
         case streamOpened(MethodIndex, CallOrigin)
         case streamMessage(Range<Int>)
+        /// The front end has paused a stream after `readAheadByteCount`.
+        case readsPaused
         case streamHalfClosed, sendCompleted, callEnded
     }
 
@@ -37,12 +39,18 @@ package final class FrontEnd: CallHandler {
 
     /// Maximum size in bytes of a buffer for messages that is reused.
     private static let keptByteCount = 256 << 10
+    /// Memory in bytes of a stream's messages after which the stream waits for the core: a window of renewals.
+    static let readAheadByteCount = 2048
+    /// Approximate memory of a message in bytes, in addition to its length.
+    private static let messageOverheadByteCount = 48
 
     /// Index among the front ends of the member.
     package let number: Int
     let transport: any Transport
     private(set) var events: [(call: CallID, event: Event)] = []
     private(set) var messages: Bytes = []
+    /// The memory in bytes of each stream's messages in `events`.
+    private var readAhead: [CallID: Int] = [:]
     private var lastOrigin: CallOrigin?
     /// For each open stream with a message in flight, the further messages and the end of the stream.
     private var waiting: [CallID: Deque<Command.Action>] = [:]
@@ -56,6 +64,7 @@ package final class FrontEnd: CallHandler {
 
     func removeEvents() {
         events.removeAll(keepingCapacity: true)
+        readAhead = [:]
         messages.removeAll(keepingCapacity: messages.count <= Self.keptByteCount)
     }
 
@@ -112,9 +121,17 @@ package final class FrontEnd: CallHandler {
     package func streamOpened(_ call: CallID, method: MethodIndex) {
         events.append((call, .streamOpened(method, origin(of: call))))
     }
+
     package func streamMessage(_ call: CallID, message: RawSpan) {
         events.append((call, .streamMessage(store(message))))
+        let byteCount = readAhead[call, default: 0] + message.byteCount + Self.messageOverheadByteCount
+        readAhead[call] = byteCount
+        guard byteCount >= Self.readAheadByteCount else { return }
+        reached(.frontEndPausedReads)
+        transport.pauseReads(call)
+        events.append((call, .readsPaused))
     }
+
     package func streamHalfClosed(_ call: CallID) { events.append((call, .streamHalfClosed)) }
 
     package func sendCompleted(_ call: CallID) {

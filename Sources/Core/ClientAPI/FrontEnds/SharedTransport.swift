@@ -21,12 +21,17 @@ package final class SharedTransport: CallTransport, ClientCertificates {
         var held: [Bytes?] = []
     }
 
+    /// Total size in bytes of the held messages that exceed `FrontEnd.readAheadByteCount`, above which a further one
+    /// ends its stream. A few kilobytes of compressed input can contain megabytes.
+    static let maxLongByteCount = 16 << 20
+
     private let clock: () -> UInt64
     private var slots: [Slot] = []
     /// The commands for each front end.
     private var commands: [[FrontEnd.Command]]
     /// Streams that were resumed while they held messages.
     private var resumed: [CallID] = []
+    private var longByteCount = 0
     package var arrivalNanoseconds: UInt64 = 0
 
     /// - Parameter clock: Returns the time of the front ends' transports.
@@ -58,6 +63,7 @@ package final class SharedTransport: CallTransport, ClientCertificates {
                     break
                 }
                 if let message = slots[slot].held.removeFirst() {
+                    longByteCount -= Self.longByteCount(of: message)
                     unsafe handler.streamMessage(call, message: message.span.bytes)
                 } else {
                     handler.streamHalfClosed(call)
@@ -84,8 +90,10 @@ package final class SharedTransport: CallTransport, ClientCertificates {
             handler.streamOpened(call, method: method)
         case .streamMessage(let range):
             guard let slot = openSlot(call) else { return }
-            if isHolding(slot) { return slots[slot].held.append(Bytes(messages[range])) }
+            if isHolding(slot) { return hold(Bytes(messages[range]), of: call, slot, handler) }
             handler.streamMessage(call, message: bytes.extracting(range))
+        // A stream that holds messages resumes after the last of them.
+        case .readsPaused: if let slot = openSlot(call), !isHolding(slot) { add(.resumeReads, call) }
         case .streamHalfClosed:
             guard let slot = openSlot(call) else { return }
             if isHolding(slot) { slots[slot].held.append(nil) } else { handler.streamHalfClosed(call) }
@@ -93,12 +101,33 @@ package final class SharedTransport: CallTransport, ClientCertificates {
             guard let slot = openSlot(call) else { return }
             slots[slot].sendingCount -= 1
             handler.sendCompleted(call)
-        case .callEnded:
-            guard let slot = openSlot(call) else { return }
-            slots[slot].origin = nil
-            handler.callEnded(call)
-            slots[slot] = Slot()
+        case .callEnded: if let slot = openSlot(call) { notifyEnd(of: call, slot, handler) }
         }
+    }
+
+    private func hold(_ message: Bytes, of call: CallID, _ slot: Int, _ handler: some CallHandler) {
+        let byteCount = Self.longByteCount(of: message)
+        guard byteCount == 0 || longByteCount < Self.maxLongByteCount else {
+            notifyEnd(of: call, slot, handler)
+            return add(.fail(.overloaded), call)
+        }
+        longByteCount += byteCount
+        slots[slot].held.append(message)
+    }
+
+    private static func longByteCount(of message: Bytes?) -> Int {
+        if let message, message.count > FrontEnd.readAheadByteCount { message.count } else { 0 }
+    }
+
+    private func notifyEnd(of call: CallID, _ slot: Int, _ handler: some CallHandler) {
+        slots[slot].origin = nil
+        handler.callEnded(call)
+        free(slot)
+    }
+
+    private func free(_ slot: Int) {
+        for message in slots[slot].held { longByteCount -= Self.longByteCount(of: message) }
+        slots[slot] = Slot()
     }
 
     private func open(_ call: CallID, _ method: MethodIndex, _ origin: CallOrigin) {
@@ -125,7 +154,7 @@ package final class SharedTransport: CallTransport, ClientCertificates {
 
     private func end(_ call: CallID, with action: FrontEnd.Command.Action) {
         guard let slot = openSlot(call) else { return }
-        slots[slot] = Slot()
+        free(slot)
         add(action, call)
     }
 

@@ -101,6 +101,7 @@ public struct ServerConfiguration: Sendable {
     var frontEnd: GRPCServerSettings {
         var settings = grpc
         settings.maxRequestByteCount /= max(1, frontEndCount)
+        if frontEndCount > 1 { settings.maxEventCount = 64 }
         settings.reportEviction = { [logger] address, byteCount in
             logger.warnInBackground(
                 "closed a client connection because requests use too much memory",
