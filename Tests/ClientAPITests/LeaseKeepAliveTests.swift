@@ -129,7 +129,7 @@ import Testing
             try grant(member, 8, seconds: 100)
             try delayRenewals(member)
             let window = LeaseKeepAliveService.windowCount
-            let slow = (0..<LeaseKeepAliveService.maxOverlappingCount / window).map { _ in
+            let slow = (0..<LeaseKeepAliveService.maxOverlappingCount / (window - 1) + 1).map { _ in
                 openSlowStream(member, renewalCount: window)
             }
             for _ in 0..<5 { member.turn() }

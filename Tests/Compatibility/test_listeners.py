@@ -15,7 +15,7 @@ from support.capacity import FEW_DESCRIPTORS, OPENINGS, PATIENCE, WITH_FEW_DESCR
 from support.certificates import Authority
 from support.checks import check, note
 from support.cluster import Cluster, Location, Member, Settings, command_line
-from support.http2 import WINDOW_UPDATE, frame
+from support.http2 import WINDOW_UPDATE, frame, headers, message
 from support.http2_client import HTTP2Client
 from support.http_client import HTTPClient
 from support.names import name_server, system_file
@@ -58,6 +58,27 @@ def test_peer_restarts_while_clients_exhaust_the_descriptors() -> None:
             other.start(PATIENCE)
             problem = put_failure(other.endpoint)
             check("the restarted member commits a put", not problem, problem)
+
+
+@pytest.mark.parametrize("prefix, stream_count, limit", [((), 20, 2 * 20 + 32), (WITH_FEW_DESCRIPTORS, 400, 37)], ids=["long streams", "few descriptors"])
+def test_a_follower_forwards_renewals_on_few_connections(prefix: Sequence[str], stream_count: int, limit: int) -> None:
+    """Handshakes delay the renewals, and the log needs descriptors. Idle connections stay open. etcd has one per stream."""
+    with contextlib.closing(Cluster(["martlet"] * 2)) as cluster:
+        leader, follower = cluster.members
+        follower.location = follower.location._replace(prefix=prefix)
+        cluster.start()
+        cluster.move_leader(leader)
+        with HTTP2Client(follower.endpoint) as client:
+            before = len(os.listdir(f"/proc/{follower.process.pid}/fd"))
+            block, body = headers(client.grpc_fields("Lease/LeaseKeepAlive")), message(b"\x08\x01") * 40
+            # The follower receives all streams before the first response of the leader.
+            leader.pause()
+            streams = [client.open(block, body, ends=True) for _ in range(stream_count)]
+            leader.resume()
+            check("all renewals have a response", all(len(client.finish(stream).messages("Lease/LeaseKeepAlive")) == 40 for stream in streams))
+            count = len(os.listdir(f"/proc/{follower.process.pid}/fd")) - before
+        # Probes and files can need a few descriptors meanwhile.
+        check(f"the follower opens at most {limit} connections", count <= limit + 5, count)
 
 
 @pytest.mark.parametrize("port", ["metrics", "peer"])

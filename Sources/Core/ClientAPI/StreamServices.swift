@@ -106,10 +106,11 @@ final class LeaseKeepAliveService: StreamService {
         var end = StreamState.open
     }
 
-    /// Maximum number of unsent responses of a stream. On a follower, each renewal needs a connection to the leader.
+    /// Maximum number of unsent responses of a stream.
     static let windowCount = 32
-    /// Number of renewals in the node above which each stream has only one.
-    static let maxOverlappingCount = 4096
+    /// Number of overlapping renewals in a leader's node above which each stream has one renewal at a time. On other
+    /// members, each renewal needs a connection to the leader, and all streams share one window.
+    static let maxOverlappingCount = 256
 
     private let node: Node
     private let responder: Responder
@@ -117,6 +118,8 @@ final class LeaseKeepAliveService: StreamService {
     private var streams: [CallID: Stream] = [:]
     /// The streams of the renewals in the node.
     private var calls: [RequestToken: CallID] = [:]
+    /// The renewals in the node that started before the previous response of their stream was sent.
+    private var overlapping: Set<RequestToken> = []
     private var lastTokenNumber: UInt64 = 0
 
     init(node: Node, responder: Responder) {
@@ -128,7 +131,8 @@ final class LeaseKeepAliveService: StreamService {
 
     func acceptsMessage(_ call: CallID) -> Bool {
         guard let stream = streams[call], stream.end == .open else { return false }
-        return stream.renewals.count < (calls.count < Self.maxOverlappingCount ? Self.windowCount : 1)
+        let mayOverlap = overlapping.count < (node.isLeader ? Self.maxOverlappingCount : Self.windowCount)
+        return stream.renewals.count < (mayOverlap ? Self.windowCount : 1)
     }
 
     func received(_ message: RawSpan, _ call: CallID) throws(EtcdError) {
@@ -137,6 +141,7 @@ final class LeaseKeepAliveService: StreamService {
         assertAlways(streams[call]?.renewals.count ?? .max < Self.windowCount, "a full window pauses the stream")
         lastTokenNumber += 1
         let token = RequestToken(.renewal, lastTokenNumber)
+        if streams[call]?.renewals.isEmpty == false { overlapping.insert(token) }
         streams[call]?.renewals.append((token, nil))
         calls[token] = call
         node.leases.keepAlive(LeaseID(request.id), token)
@@ -150,6 +155,7 @@ final class LeaseKeepAliveService: StreamService {
     /// Stores the node's result of a renewal, and returns its stream; nil if the stream has ended.
     func complete(_ token: RequestToken, _ result: Result<EncodedResponse, EtcdError>) -> CallID? {
         guard let call = calls.removeValue(forKey: token) else { return nil }
+        overlapping.remove(token)
         guard let index = streams[call]?.renewals.firstIndex(where: { $0.token == token }),
             let first = streams[call]?.renewals.firstIndex(where: { $0.result == nil })
         else { unreachable("a stream lists its renewals in the node") }
@@ -180,6 +186,7 @@ final class LeaseKeepAliveService: StreamService {
     func ended(_ call: CallID) {
         for (token, result) in streams.removeValue(forKey: call)?.renewals ?? [] where result == nil {
             calls[token] = nil
+            overlapping.remove(token)
             node.cancel(token)
         }
     }

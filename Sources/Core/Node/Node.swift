@@ -138,6 +138,7 @@ package final class Node {
     package var mvcc: MVCCStore { state.mvcc }
     package var responses: ResponseBudget { state.responses }
     package var hasLeader: Bool { state.hasLeader }
+    package var isLeader: Bool { state.isLeader }
     package var isLearner: Bool { state.isLearner }
     /// Time of the last `tick`, in nanoseconds of the monotonic clock.
     package var now: UInt64 { state.now }

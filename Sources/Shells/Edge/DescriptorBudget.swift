@@ -31,7 +31,7 @@ package final class DescriptorBudget: Sendable {
     package init(_ kind: Kind, limit: Int32? = nil) throws(NetworkError) {
         let limit = limit ?? Self.processLimit
         guard limit > Self.minReserve else { throw .descriptorLimitTooLow(limit) }
-        let reserve = max(Self.minReserve, limit / 16)
+        let reserve = Self.reserve(of: limit)
         (maxDescriptor, maxCount) =
             switch kind {
             case .clients: (limit - reserve, .max)
@@ -43,6 +43,11 @@ package final class DescriptorBudget: Sendable {
     /// The number of connections that a server should keep, so that a new one still finds a descriptor and can replace
     /// an idle one.
     package var maxKeptCount: Int { maxCount - maxCount / 4 }
+
+    /// The number of connections that this process may open to one member, so that descriptors remain for its files.
+    package static var maxOutgoingCount: Int { Int(reserve(of: processLimit) / 4) }
+
+    private static func reserve(of limit: Int32) -> Int32 { max(minReserve, limit / 16) }
 
     private static var processLimit: Int32 {
         var limits = rlimit()
