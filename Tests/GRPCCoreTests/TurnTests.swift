@@ -200,8 +200,8 @@ import Testing
         }
     }
 
-    /// A turn opens 64 streams, but a poll handles fewer of their ends, or of their messages. No budget counts the calls
-    /// of reset streams.
+    /// A turn opens 64 streams, but a poll handles fewer of their ends, or of their messages. No budget counts the
+    /// calls of reset streams.
     @Test(arguments: [(TestMethod.count, second / 500), (.stream, 0)])
     func inputWaitsUntilTheCallsOfResetStreamsAreReleased(method: TestMethod, turnNanoseconds: UInt64) throws {
         var settings = GRPCServerSettings()

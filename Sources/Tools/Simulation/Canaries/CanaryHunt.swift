@@ -85,9 +85,8 @@ package struct CanaryHunt: Sendable {
                 Self(.cluster, 10, "\(Self.manySnapshots),watches=5")
             case .waitingRevocationsIgnored:
                 Self(.cluster, 60, "\(Self.slowFollowers),commit-bytes=200,value-bytes=2000")
-            case .leaseRevokeByStaleLeader, .staleLeadersRevokeLeases: Self(.cluster, 20)
+            case .leaseRevokeByStaleLeader, .staleLeadersRevokeLeases, .renewalsOvertake: Self(.cluster, 20)
             case .leaseKeysOutdated: Self(.cluster, 60, Self.slowFollowers)
-            case .renewalsOvertake: Self(.cluster, 10, "leases=100,members=3")
             case .expiredLeaseRenewed: Self(.cluster, 30, "leases=100,clients=10,sync-nanoseconds=30000000")
             case .leaseCheckpointLost: Self(.cluster, 30, "leases=60,faults.crash=60")
             case .locksShared: Self(.cluster, 10, "locks=8")
