@@ -82,11 +82,11 @@ import Testing
     @Test func renewalsDoNotWaitForEarlierResponses() throws {
         try TestMember.with { member in
             try grant(member, 7, seconds: 100)
-            let call = openSlowStream(member, renewalCount: 100)
+            let call = openSlowStream(member, renewalCount: 300)
             member.client.halfClose(call)
             member.runUntilIdle()
             #expect(member.node.leases.counters.renewedCount == LeaseKeepAliveService.windowCount)
-            #expect(try member.readAll(call).count == 100)
+            #expect(try member.readAll(call).count == 300)
             #expect(try member.end(of: call).isSuccess)
         }
     }

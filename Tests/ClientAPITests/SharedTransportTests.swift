@@ -80,7 +80,7 @@ import Testing
         for method in [EtcdMethod.watch, .leaseKeepAlive] { _ = clients[0].openStream(method.path) }
         round(0)
         for call in handler.calls {
-            for number in UInt8(0)..<100 where shared.canSend(call) {
+            for number in UInt8(0)..<200 where shared.canSend(call) {
                 shared.send(call, prefix: RawSpan(), body: [number])
             }
             shared.finish(call)
@@ -91,7 +91,9 @@ import Testing
 
     @Test func aFrontEndReadsOnlyAFewMessagesAhead() {
         let stream = clients[0].openStream(EtcdMethod.watch.path)
-        for _ in 0..<10 { clients[0].send(stream, message: Bytes(repeating: 97, count: 1000)) }
+        for _ in 0..<10 {
+            clients[0].send(stream, message: Bytes(repeating: 97, count: FrontEnd.readAheadByteCount / 2))
+        }
         for count in [2, 4, 6] {
             round(0)
             #expect(handler.events.count == count)

@@ -18,7 +18,7 @@ import Testing
         defer { cluster.close() }
         let follower = try cluster.followers()[0]
         let tokens = renew(count: 1000, at: follower)
-        #expect(follower.requests.count == follower.node.settings.maxForwardedCount)
+        #expect(follower.requests.count == PeerRequest.maxForwardedCount)
         cluster.settle()
         #expect(tokens.allSatisfy { (try? follower.reply(to: $0)?.get()) != nil })
     }
@@ -49,7 +49,7 @@ import Testing
         let (leader, follower, successor) = (
             try cluster.theLeader(), try cluster.followers()[0], try cluster.followers()[1]
         )
-        _ = renew(count: follower.node.settings.maxForwardedCount, at: follower)
+        _ = renew(count: PeerRequest.maxForwardedCount, at: follower)
         follower.requests = []
         let next = renew(count: 1, at: follower)[0]
         #expect(follower.requests.isEmpty)

@@ -107,10 +107,11 @@ final class LeaseKeepAliveService: StreamService {
     }
 
     /// Maximum number of unsent responses of a stream.
-    static let windowCount = 32
-    /// Number of overlapping renewals in a leader's node above which each stream has one renewal at a time. On other
-    /// members, each renewal needs a connection to the leader, and all streams share one window.
+    static let windowCount = 128
+    /// Number of overlapping renewals in a leader's node above which each stream has one renewal at a time.
     static let maxOverlappingCount = 256
+    /// The same for other members, where each renewal needs a connection to the leader.
+    private static let maxForwardedOverlappingCount = 32
 
     private let node: Node
     private let responder: Responder
@@ -131,8 +132,8 @@ final class LeaseKeepAliveService: StreamService {
 
     func acceptsMessage(_ call: CallID) -> Bool {
         guard let stream = streams[call], stream.end == .open else { return false }
-        let mayOverlap = overlapping.count < (node.isLeader ? Self.maxOverlappingCount : Self.windowCount)
-        return stream.renewals.count < (mayOverlap ? Self.windowCount : 1)
+        let limit = node.isLeader ? Self.maxOverlappingCount : Self.maxForwardedOverlappingCount
+        return stream.renewals.count < (overlapping.count < limit ? Self.windowCount : 1)
     }
 
     func received(_ message: RawSpan, _ call: CallID) throws(EtcdError) {

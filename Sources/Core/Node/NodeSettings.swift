@@ -62,9 +62,6 @@ package struct NodeSettings: Sendable {
     package var maxPendingLogByteCount = 1 << 30
     /// Maximum size in bytes of a lease's keys that a follower requests from the leader.
     package var maxForwardedKeyByteCount = 64 << 10
-    /// Maximum number of requests that a follower forwards to its leader at a time. Each request needs a connection. A
-    /// higher limit would suit a distant leader, but the additional TLS handshakes would delay Raft's messages.
-    package var maxForwardedCount = 768
     /// `--max-request-bytes`: maximum size of a proposal.
     package var maxRequestByteCount = Limits.maxRequestByteCount
     /// `--quota-backend-bytes`; 0 for 2 GiB, negative for no quota.

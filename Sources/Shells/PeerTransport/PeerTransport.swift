@@ -148,7 +148,7 @@ package struct PeerTransportSettings: Sendable {
     package var maxPipelineQueueCount = 64
     /// Maximum number of idle connections to a peer. With a smaller pool, each burst of forwarded requests would
     /// reconnect.
-    package var maxIdleConnectionCount = 4
+    package var maxIdleConnectionCount = PeerRequest.maxForwardedCount
     /// Maximum size of received messages that the core has not processed, in bytes. Above it, reading pauses.
     package var maxUnprocessedByteCount = 64 << 20
 

@@ -191,7 +191,6 @@ extension Server {
     /// - Returns: Nil if a shutdown has ended the bootstrap.
     private func nodeSettings(_ disk: RealDisk, _ peers: PeerTransportSettings) throws -> NodeSettings? {
         var settings = configuration.node
-        settings.maxForwardedCount = min(settings.maxForwardedCount, DescriptorBudget.maxOutgoingCount)
         let (clientURLs, peerURLs) = state.withLock { ($0.clientURLs, $0.peerURLs) }
         let advertisedPeerURLs = configuration.advertisedPeerURLs ?? peerURLs
         settings.clientURLs = (configuration.advertisedClientURLs ?? clientURLs).map(\.text)

@@ -40,7 +40,7 @@ package final class FrontEnd: CallHandler {
     /// Maximum size in bytes of a buffer for messages that is reused.
     private static let keptByteCount = 256 << 10
     /// Memory in bytes of a stream's messages after which the stream waits for the core: a window of renewals.
-    static let readAheadByteCount = 2048
+    static let readAheadByteCount = 8192
     /// Approximate memory of a message in bytes, in addition to its length.
     private static let messageOverheadByteCount = 48
 

@@ -25,6 +25,10 @@ package struct PeerRequest: Sendable {
         case promote(MemberID, userToken: Bytes? = nil)
     }
 
+    /// Maximum number of requests that a follower forwards to its leader at a time. Each request needs a connection. A
+    /// higher limit would suit a distant leader, but the additional TLS handshakes would delay Raft's messages.
+    package static let maxForwardedCount = 768
+
     /// Identifies the request in `PeerRequests.completed`.
     package let number: UInt64
     package let to: MemberID
@@ -102,7 +106,7 @@ package final class PeerRequests {
 /// ready ──> sent ──> completed
 ///   └── retries <──┘
 /// ```
-/// Each attempt needs a connection to the leader, so their number is limited (`NodeSettings.maxForwardedCount`).
+/// Each attempt needs a connection to the leader, so their number is limited (`PeerRequest.maxForwardedCount`).
 final class LeaderRequests: Component {
     /// The end of a forwarded request.
     enum Outcome {
@@ -198,7 +202,7 @@ final class LeaderRequests: Component {
 
     private func hasRoom(at member: MemberID) -> Bool {
         let share = Self.leaderConnectionCount / max(1, state.applier.cluster.members.count - 1)
-        return attemptCounts[member] ?? 0 < min(state.settings.maxForwardedCount, share)
+        return attemptCounts[member] ?? 0 < min(PeerRequest.maxForwardedCount, share)
     }
 
     /// Rejects the requests that have timed out.

@@ -8,13 +8,14 @@ struct PipelinedRenewals {
     private let ids: [Int64]
     private var responseCount = 0
 
-    /// Maximum number of further renewals, which exceeds the window of a stream.
-    private static let maxFurtherCount: UInt64 = 40
+    /// A number of renewals that exceeds the window of a stream, and what a front end reads ahead.
+    private static let longCount: UInt64 = 160
 
-    /// Creates the client of a call. One in four calls has further renewals.
+    /// Creates the client of a call. One in four calls has further renewals, and one in 64 has many.
     init(after request: Bytes, _ number: CallNumber) {
         guard let first = try? LeaseKeepAliveRequest(decoding: request) else { unreachable("the request is a renewal") }
-        let count = number.rawValue.isMultiple(of: 4) ? number.rawValue % (Self.maxFurtherCount + 1) : 0
+        let shortCount = number.rawValue.isMultiple(of: 4) ? number.rawValue % 9 : 0
+        let count = number.rawValue.isMultiple(of: 64) ? Self.longCount : shortCount
         ids = [first.id] + (0..<count).map { Int64.min + Int64($0) }
     }
 
