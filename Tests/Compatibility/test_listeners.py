@@ -60,25 +60,41 @@ def test_peer_restarts_while_clients_exhaust_the_descriptors() -> None:
             check("the restarted member commits a put", not problem, problem)
 
 
-@pytest.mark.parametrize("prefix, stream_count, limit", [((), 20, 2 * 20 + 32), (WITH_FEW_DESCRIPTORS, 400, 37)], ids=["long streams", "few descriptors"])
-def test_a_follower_forwards_renewals_on_few_connections(prefix: Sequence[str], stream_count: int, limit: int) -> None:
-    """Handshakes delay the renewals, and the log needs descriptors. Idle connections stay open. etcd has one per stream."""
-    with contextlib.closing(Cluster(["martlet"] * 2)) as cluster:
-        leader, follower = cluster.members
-        follower.location = follower.location._replace(prefix=prefix)
-        cluster.start()
-        cluster.move_leader(leader)
-        with HTTP2Client(follower.endpoint) as client:
-            before = len(os.listdir(f"/proc/{follower.process.pid}/fd"))
-            block, body = headers(client.grpc_fields("Lease/LeaseKeepAlive")), message(b"\x08\x01") * 40
-            # The follower receives all streams before the first response of the leader.
-            leader.pause()
-            streams = [client.open(block, body, ends=True) for _ in range(stream_count)]
-            leader.resume()
-            check("all renewals have a response", all(len(client.finish(stream).messages("Lease/LeaseKeepAlive")) == 40 for stream in streams))
-            count = len(os.listdir(f"/proc/{follower.process.pid}/fd")) - before
+def renew(cluster: Cluster, leader: Member, client: HTTP2Client, stream_count: int, count: int) -> None:
+    """Renews a lease `count` times on each stream. The follower receives all streams before the first response of the leader."""
+    cluster.move_leader(leader)
+    block, body = headers(client.grpc_fields("Lease/LeaseKeepAlive")), message(b"\x08\x01") * count
+    leader.pause()
+    streams = [client.open(block, body, ends=True) for _ in range(stream_count)]
+    leader.resume()
+    check(f"all renewals through {leader.name} have a response", all(len(client.finish(stream).messages("Lease/LeaseKeepAlive")) == count for stream in streams))
+
+
+def descriptor_count(member: Member) -> int:
+    return len(os.listdir(f"/proc/{member.process.pid}/fd"))
+
+
+def test_a_follower_forwards_overlapping_renewals_on_few_connections() -> None:
+    """Handshakes would delay the renewals. Idle connections stay open. etcd has one per stream."""
+    with Cluster(["martlet"] * 2) as cluster, HTTP2Client(cluster.members[1].endpoint) as client:
+        before = descriptor_count(cluster.members[1])
+        renew(cluster, cluster.members[0], client, 20, 40)
+        count = descriptor_count(cluster.members[1]) - before
         # Probes and files can need a few descriptors meanwhile.
-        check(f"the follower opens at most {limit} connections", count <= limit + 5, count)
+        check("20 streams need two connections each, and share 32 further ones", count <= 2 * 20 + 32 + 5, count)
+
+
+def test_forwarded_renewals_leave_descriptors_for_files() -> None:
+    """The connections to the first leader are idle when those to the second leader are opened."""
+    with contextlib.closing(Cluster(["martlet"] * 3, Settings(heartbeat=200, election=3000))) as cluster:
+        follower = cluster.members[0]
+        follower.location = follower.location._replace(prefix=WITH_FEW_DESCRIPTORS)
+        cluster.start()
+        with HTTP2Client(follower.endpoint) as client:
+            for leader in cluster.members[1:]:
+                renew(cluster, leader, client, 700, 2)
+                count = descriptor_count(follower)
+                check(f"with the leader {leader.name}, 100 descriptors remain", 100 < count <= FEW_DESCRIPTORS - 100, count)
 
 
 @pytest.mark.parametrize("port", ["metrics", "peer"])

@@ -9,9 +9,10 @@ internal import Synchronization
 /// ```
 /// 0                                          limit - reserve                    limit
 /// | clients ─────────────────────────────────────>|                               |
+/// | optional outgoing connections ────────────────────>|                          |
 /// | probes, at most an eighth of the limit ────────────────>|                     |
 /// | peers, at most half ─────────────────────────────────────────────>|           |
-/// | files and outgoing connections ──────────────────────────────────────────────>|
+/// | files and other outgoing connections ────────────────────────────────────────>|
 /// ```
 package final class DescriptorBudget: Sendable {
     /// The users of a port.
@@ -44,8 +45,11 @@ package final class DescriptorBudget: Sendable {
     /// an idle one.
     package var maxKeptCount: Int { maxCount - maxCount / 4 }
 
-    /// The number of connections that this process may open to one member, so that descriptors remain for its files.
-    package static var maxOutgoingCount: Int { Int(reserve(of: processLimit) / 4) }
+    /// The lowest descriptor that an optional outgoing connection may not use.
+    static var maxOptionalDescriptor: Int32 {
+        let limit = processLimit
+        return limit - reserve(of: limit) / 6 * 5
+    }
 
     private static func reserve(of limit: Int32) -> Int32 { max(minReserve, limit / 16) }
 

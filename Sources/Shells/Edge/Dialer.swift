@@ -38,11 +38,15 @@ package struct Dialer: Sendable {
 
     /// Connects to an endpoint. Can be called on any thread.
     ///
-    /// - Parameter completion: Called once on any thread, also if the poller closes. The connection has no poller.
-    package func connect(to endpoint: HTTPEndpoint, completion: @escaping Completion) {
+    /// - Parameters:
+    ///   - isOptional: True if the dial fails with `descriptorsReserved` while few descriptors are free.
+    ///   - completion: Called once on any thread, also if the poller closes. The connection has no poller.
+    package func connect(to endpoint: HTTPEndpoint, isOptional: Bool = false, completion: @escaping Completion) {
         poller.schedule(at: 0) { isDue in
             guard isDue else { return completion(.failure(.closed)) }
-            Dial(to: endpoint, settings, poller, completion).start()
+            let dial = Dial(to: endpoint, settings, poller, completion)
+            if isOptional { dial.maxDescriptor = DescriptorBudget.maxOptionalDescriptor }
+            dial.start()
         }
     }
 
@@ -67,6 +71,8 @@ private final class Dial {
     /// Time in nanoseconds after which the next address of a host is tried in addition (RFC 8305), as in Go.
     private static let fallbackNanoseconds: UInt64 = 300_000_000
 
+    /// The lowest descriptor that the connection may not use.
+    var maxDescriptor = Int32.max
     private let endpoint: HTTPEndpoint
     private let settings: Dialer.Settings
     private let poller: Poller
@@ -148,6 +154,7 @@ private final class Dial {
     private func connect(to name: SocketName) throws(NetworkError) -> Connection {
         let descriptor = try name.openSocket()
         let connection = Connection(descriptor, origin: ConnectionOrigin(name))
+        guard descriptor < maxDescriptor else { throw .descriptorsReserved }
         if name.family != AF_UNIX {
             SocketOptions.configureTCP(descriptor)
             if let host = settings.localHost {

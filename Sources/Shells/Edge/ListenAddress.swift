@@ -98,6 +98,8 @@ package indirect enum NetworkError: Error, Hashable, Sendable, CustomStringConve
     case failedLookup(String)
     /// The limit of open files is too low for a server.
     case descriptorLimitTooLow(Int32)
+    /// An optional connection would use a descriptor that is reserved for files.
+    case descriptorsReserved
     /// A system call failed.
     case system(call: String, errorNumber: Int32)
     case timeout
@@ -120,6 +122,7 @@ package indirect enum NetworkError: Error, Hashable, Sendable, CustomStringConve
         case .malformedAddress(let text): "\"\(text)\" does not have the form host:port"
         case .failedLookup(let text): text
         case .descriptorLimitTooLow(let limit): "the limit of \(limit) open files is too low"
+        case .descriptorsReserved: "the remaining file descriptors are reserved"
         case .system(let call, let number): "\(call): \(SystemError.text(number))"
         case .timeout: "i/o timeout"
         case .closed: "EOF"

@@ -1,3 +1,4 @@
+internal import DequeModule
 package import Edge
 package import HTTPMessages
 package import NIOCore
@@ -37,7 +38,16 @@ package struct HTTPClientResponse: Sendable {
 }
 
 /// An HTTP/1.1 client. Like Go's client, it keeps connections open for later requests. Used only on one event loop.
+///
+/// While few descriptors are free, repeatable requests wait for an open connection to their endpoint instead of adding
+/// one, and other requests fail. The caller limits the number of its requests.
 package final class HTTPClient {
+    private struct PostponedRequest {
+        let request: HTTPClientRequest
+        let promise: EventLoopPromise<HTTPClientResponse>
+        let deadline: NIODeadline
+    }
+
     package var eventLoop: any EventLoop { poller }
     private let poller: Poller
     private let dialer: Dialer
@@ -45,6 +55,10 @@ package final class HTTPClient {
     private var channels: [ObjectIdentifier: any Channel] = [:]
     /// Idle connections, the most recently used last.
     private var idle: [HTTPEndpoint: [HTTPClientConnection]] = [:]
+    /// The connections for requests, including those that are being established. No set is empty.
+    private var open: [HTTPEndpoint: Set<ObjectIdentifier>] = [:]
+    /// The requests that wait for a connection. Their endpoint has an open connection, and no idle one.
+    private var postponed: [HTTPEndpoint: Deque<PostponedRequest>] = [:]
     private var isStopped = false
     private let maxIdleCount: Int
 
@@ -61,6 +75,7 @@ package final class HTTPClient {
     /// Closes all connections. No connection is opened from now on.
     package func stop() {
         isStopped = true
+        for next in exchange(&postponed, with: [:]).values.joined() { next.promise.fail(HTTPClientError.closed) }
         for channel in channels.values { channel.close(promise: nil) }
     }
 
@@ -68,12 +83,18 @@ package final class HTTPClient {
 
     package func send(_ request: HTTPClientRequest, to endpoint: HTTPEndpoint) -> EventLoopFuture<HTTPClientResponse> {
         let promise = eventLoop.makePromise(of: HTTPClientResponse.self)
+        send(request, to: endpoint, promise)
+        return promise.futureResult
+    }
+
+    private func send(
+        _ request: HTTPClientRequest, to endpoint: HTTPEndpoint, _ promise: EventLoopPromise<HTTPClientResponse>
+    ) {
         if request.isRepeatable, let connection = idle[endpoint]?.popLast() {
             connection.send(request, promise)
         } else {
             sendOnNewConnection(request, to: endpoint, promise)
         }
-        return promise.futureResult
     }
 
     func sendOnNewConnection(
@@ -84,7 +105,32 @@ package final class HTTPClient {
             return
         }
         let connection = HTTPClientConnection(to: endpoint, request, promise, client: self)
-        connect(to: endpoint, connection).assumeIsolated().whenFailure { connection.fail($0) }
+        let isOptional = open[endpoint] != nil
+        open[endpoint, default: []].insert(ObjectIdentifier(connection))
+        connect(to: endpoint, isOptional: isOptional, connection).assumeIsolated().whenFailure { connection.fail($0) }
+    }
+
+    /// Queues a request for which no descriptor was free.
+    func postpone(
+        _ request: HTTPClientRequest, to endpoint: HTTPEndpoint, _ promise: EventLoopPromise<HTTPClientResponse>
+    ) {
+        guard !isStopped, open[endpoint] != nil, idle[endpoint]?.isEmpty != false else {
+            return send(request, to: endpoint, promise)
+        }
+        let deadline = NIODeadline.now() + .milliseconds(request.timeoutMilliseconds)
+        postponed[endpoint, default: []].append(
+            PostponedRequest(request: request, promise: promise, deadline: deadline))
+        // The connections to a former leader make room for later requests.
+        for connections in idle.values { connections.first?.close() }
+    }
+
+    /// Sends the first postponed request that has not timed out.
+    func sendPostponed(to endpoint: HTTPEndpoint) {
+        while let next = postponed[endpoint]?.popFirst() {
+            if next.deadline > .now() { return send(next.request, to: endpoint, next.promise) }
+            next.promise.fail(HTTPClientError.timeout)
+        }
+        postponed[endpoint] = nil
     }
 
     /// Keeps a connection open for later requests. Returns false if the endpoint already has enough idle connections.
@@ -97,15 +143,24 @@ package final class HTTPClient {
     func closed(_ connection: HTTPClientConnection, to endpoint: HTTPEndpoint) {
         idle[endpoint]?.removeAll { $0 === connection }
         if idle[endpoint]?.isEmpty == true { idle[endpoint] = nil }
+        guard open[endpoint]?.remove(ObjectIdentifier(connection)) != nil, open[endpoint]?.isEmpty == true else {
+            return
+        }
+        open[endpoint] = nil
+        sendPostponed(to: endpoint)
     }
 
     // MARK: Connections
 
     /// Opens a connection for a handler that writes `HTTPClientRequestPart`s and reads `HTTPClientResponsePart`s. It
     /// can stream bodies of any length.
-    package func connect(to endpoint: HTTPEndpoint, _ handler: any ChannelHandler) -> EventLoopFuture<any Channel> {
+    ///
+    /// - Parameter isOptional: See `Dialer.connect`.
+    package func connect(
+        to endpoint: HTTPEndpoint, isOptional: Bool = false, _ handler: any ChannelHandler
+    ) -> EventLoopFuture<any Channel> {
         let promise = poller.makePromise(of: Connection.self)
-        dialer.connect(to: endpoint) { promise.completeWith($0.mapError { $0 }) }
+        dialer.connect(to: endpoint, isOptional: isOptional) { promise.completeWith($0.mapError { $0 }) }
         return promise.futureResult.assumeIsolated().flatMapThrowing { [self] connection -> any Channel in
             guard !isStopped else { throw HTTPClientError.closed }
             let channel = ConnectionChannel(

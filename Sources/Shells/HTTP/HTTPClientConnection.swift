@@ -1,3 +1,4 @@
+internal import Edge
 internal import HTTPMessages
 internal import NIOCore
 internal import NIOHTTP1
@@ -72,7 +73,9 @@ final class HTTPClientConnection: ChannelInboundHandler {
         self.exchange = nil
         context?.close(promise: nil)
         guard let exchange else { return }
-        if hasReceivedResponse, exchange.head == nil, !Self.isClientsDecision(error) {
+        if case NetworkError.dial(_, .descriptorsReserved) = error, exchange.request.isRepeatable {
+            client.postpone(exchange.request, to: endpoint, exchange.promise)
+        } else if hasReceivedResponse, exchange.head == nil, !Self.isClientsDecision(error) {
             client.sendOnNewConnection(exchange.request, to: endpoint, exchange.promise)
         } else {
             exchange.promise.fail(error)
@@ -137,6 +140,7 @@ final class HTTPClientConnection: ChannelInboundHandler {
         hasReceivedResponse = true
         if head.isKeepAlive, client.keep(self, to: endpoint) {
             close(after: Self.maxIdleTime, .closed)
+            client.sendPostponed(to: endpoint)
         } else {
             close()
         }

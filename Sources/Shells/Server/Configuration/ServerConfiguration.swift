@@ -149,7 +149,6 @@ extension PeerTransportSettings {
         dialer.connectNanoseconds = 1_000_000_000 + configuration.node.electionTimeoutNanoseconds
         dialer.localHost = configuration.peerSourceHost
         acceptor = configuration.acceptor
-        maxIdleConnectionCount = configuration.node.maxForwardedCount
         let logger = configuration.logger
         log = { line in logger.log(line) }
     }
