@@ -33,7 +33,7 @@ package struct CanaryHunt: Sendable {
     /// Slow disks fill the backend and then the log.
     private static let littleMemory = "commit-bytes=200,pending-log-bytes=2000,value-bytes=2000,faults.slow-disk=60"
     /// Leases change their keys while some members are behind.
-    private static let slowFollowers = "leases=100,clients=20,members=5,faults.slow-disk=60,requests=4000"
+    private static let slowFollowers = "clients=20,members=5,faults.slow-disk=60,requests=4000"
     /// Logs are replicated entry by entry, by leaders that soon crash.
     private static let shortLeaderships =
         "members=5,joiners=0,message-bytes=1,inflight-messages=1,election-ticks=3,faults.crash-of-leader=40,"
@@ -84,9 +84,9 @@ package struct CanaryHunt: Sendable {
             case .watchersSkipInstalledChanges, .watchersRepeatInstalledChanges:
                 Self(.cluster, 10, "\(Self.manySnapshots),watches=5")
             case .waitingRevocationsIgnored:
-                Self(.cluster, 60, "\(Self.slowFollowers),commit-bytes=200,value-bytes=2000")
+                Self(.cluster, 60, "leases=100,\(Self.slowFollowers),commit-bytes=200,value-bytes=2000")
             case .leaseRevokeByStaleLeader, .staleLeadersRevokeLeases, .renewalsOvertake: Self(.cluster, 20)
-            case .leaseKeysOutdated: Self(.cluster, 60, Self.slowFollowers)
+            case .leaseKeysOutdated: Self(.cluster, 60, "leases=8,\(Self.slowFollowers)")
             case .expiredLeaseRenewed: Self(.cluster, 30, "leases=100,clients=10,sync-nanoseconds=30000000")
             case .leaseCheckpointLost: Self(.cluster, 30, "leases=60,faults.crash=60")
             case .locksShared: Self(.cluster, 10, "locks=8")
