@@ -60,9 +60,8 @@ def test_peer_restarts_while_clients_exhaust_the_descriptors() -> None:
             check("the restarted member commits a put", not problem, problem)
 
 
-def renew(cluster: Cluster, leader: Member, client: HTTP2Client, stream_count: int, count: int) -> None:
+def renew(leader: Member, client: HTTP2Client, stream_count: int, count: int) -> None:
     """Renews a lease `count` times on each stream. The follower receives all streams before the first response of the leader."""
-    cluster.move_leader(leader)
     block, body = headers(client.grpc_fields("Lease/LeaseKeepAlive")), message(b"\x08\x01") * count
     leader.pause()
     streams = [client.open(block, body, ends=True) for _ in range(stream_count)]
@@ -77,11 +76,28 @@ def descriptor_count(member: Member) -> int:
 def test_a_follower_forwards_overlapping_renewals_on_few_connections() -> None:
     """Handshakes would delay the renewals. Idle connections stay open. etcd has one per stream."""
     with Cluster(["martlet"] * 2) as cluster, HTTP2Client(cluster.members[1].endpoint) as client:
+        cluster.move_leader(cluster.members[0])
         before = descriptor_count(cluster.members[1])
-        renew(cluster, cluster.members[0], client, 20, 40)
+        renew(cluster.members[0], client, 20, 40)
         count = descriptor_count(cluster.members[1]) - before
         # Probes and files can need a few descriptors meanwhile.
         check("20 streams need two connections each, and share 32 further ones", count <= 2 * 20 + 32 + 5, count)
+
+
+def test_incoming_connections_leave_descriptors_for_forwarded_renewals() -> None:
+    with contextlib.closing(Cluster(["martlet"] * 2, Settings(heartbeat=200, election=3000))) as cluster:
+        leader, follower = cluster.members
+        follower.location = follower.location._replace(prefix=WITH_FEW_DESCRIPTORS)
+        cluster.start()
+        cluster.move_leader(leader)
+        with HTTP2Client(follower.endpoint) as client:
+            renew(leader, client, 1, 1)
+            with idle_connections(follower, follower.endpoint, FEW_DESCRIPTORS, OPENINGS["gRPC"]), \
+                    idle_connections(follower, follower.peer_url.split("//")[1], 60, OPENINGS["HTTP"]):
+                before = descriptor_count(leader)
+                renew(leader, client, 100, 2)
+                count = descriptor_count(leader) - before
+        check("the follower opens further connections to the leader", count >= 15, count)
 
 
 def test_forwarded_renewals_leave_descriptors_for_files() -> None:
@@ -92,7 +108,8 @@ def test_forwarded_renewals_leave_descriptors_for_files() -> None:
         cluster.start()
         with HTTP2Client(follower.endpoint) as client:
             for leader in cluster.members[1:]:
-                renew(cluster, leader, client, 700, 2)
+                cluster.move_leader(leader)
+                renew(leader, client, 700, 2)
                 count = descriptor_count(follower)
                 check(f"with the leader {leader.name}, 100 descriptors remain", 100 < count <= FEW_DESCRIPTORS - 100, count)
 

@@ -64,6 +64,9 @@ package final class HTTPClient {
 
     /// Size in bytes of a connection's unsent output above which it is not writable.
     private static let maxUnsentByteCount = 64 << 10
+    /// Number of connections for requests that incoming connections cannot prevent: half of the smallest reserve for
+    /// files (`DescriptorBudget`).
+    private static let guaranteedCount = 24
 
     /// - Parameter maxIdleCount: Maximum number of idle connections per endpoint.
     package init(on poller: Poller, dialer: Dialer, maxIdleCount: Int = 4) {
@@ -105,7 +108,7 @@ package final class HTTPClient {
             return
         }
         let connection = HTTPClientConnection(to: endpoint, request, promise, client: self)
-        let isOptional = open[endpoint] != nil
+        let isOptional = open[endpoint] != nil && open.values.reduce(0) { $0 + $1.count } >= Self.guaranteedCount
         open[endpoint, default: []].insert(ObjectIdentifier(connection))
         connect(to: endpoint, isOptional: isOptional, connection).assumeIsolated().whenFailure { connection.fail($0) }
     }
