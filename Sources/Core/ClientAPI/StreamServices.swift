@@ -102,7 +102,7 @@ final class LeaseKeepAliveService: StreamService {
     private struct Stream {
         /// The renewals whose responses were not sent, in order. The result is nil while the node has the renewal.
         var renewals: Deque<(token: RequestToken, result: Result<EncodedResponse, EtcdError>?)> = []
-        /// The state after the last of these responses.
+        /// State of the stream after its last response.
         var end = StreamState.open
     }
 
@@ -110,7 +110,7 @@ final class LeaseKeepAliveService: StreamService {
     static let windowCount = 128
     /// Number of overlapping renewals in a leader's node above which each stream has one renewal at a time.
     static let maxOverlappingCount = 256
-    /// The same for other members, where each renewal needs a connection to the leader.
+    /// Limit of overlapping renewals on other members, where each renewal needs a connection to the leader.
     private static let maxForwardedOverlappingCount = 32
 
     private let node: Node

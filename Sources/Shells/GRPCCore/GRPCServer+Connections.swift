@@ -69,7 +69,7 @@ extension GRPCServer {
 
     /// Handles stream messages between a connection's turns. Returns the number of messages.
     ///
-    /// A stream of renewals continues after each response, and would otherwise advance by one message per round.
+    /// A stream with a full window resumes after each response, and would otherwise wait for its connection's turn.
     private func deliverEarlyMessages<Handler: CallHandler>(_ handler: Handler) -> Int {
         var count = assignReads(handler)
         while let connection = earlyConnections.popFirst() {
@@ -83,8 +83,9 @@ extension GRPCServer {
         return count
     }
 
-    /// Passes a connection's stream messages to the handler until the turn is over. Returns the number of messages.
-    /// Decoding a message can take milliseconds, so each connection has its own queue.
+    /// Delivers a connection's stream messages until the poll's time limit. Returns the number of messages.
+    ///
+    /// Each connection has a separate queue, because decoding one message can take milliseconds.
     private func deliverMessages<Handler: CallHandler>(of connection: ClientConnection, _ handler: Handler) -> Int {
         var count = assignReads(handler, during: connection)
         while let read = connection.reads.popFirst() {

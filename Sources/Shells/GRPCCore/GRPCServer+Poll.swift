@@ -50,7 +50,7 @@ extension GRPCServer {
         return count
     }
 
-    /// Sends responses and handles their completions until the turn is over. Returns the number of completions.
+    /// Sends responses and handles completions until the poll's time limit. Returns the number of completions.
     ///
     /// A stream has one message in flight. Without the repetition, a busy server would send one message per poll.
     private func continueStreams<Handler: CallHandler>(_ handler: Handler) -> Int {

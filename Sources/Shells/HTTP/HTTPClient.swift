@@ -40,7 +40,7 @@ package struct HTTPClientResponse: Sendable {
 /// An HTTP/1.1 client. Like Go's client, it keeps connections open for later requests. Used only on one event loop.
 ///
 /// While few descriptors are free, repeatable requests wait for an open connection to their endpoint instead of adding
-/// one, and other requests fail. The caller limits the number of its requests.
+/// a connection. Other requests fail. The caller limits the number of its requests.
 package final class HTTPClient {
     private struct PostponedRequest {
         let request: HTTPClientRequest
@@ -55,9 +55,9 @@ package final class HTTPClient {
     private var channels: [ObjectIdentifier: any Channel] = [:]
     /// Idle connections, the most recently used last.
     private var idle: [HTTPEndpoint: [HTTPClientConnection]] = [:]
-    /// The connections for requests, including those that are being established. No set is empty.
+    /// Connecting, busy and idle connections for requests, by endpoint. Endpoints without connections have no entry.
     private var open: [HTTPEndpoint: Set<ObjectIdentifier>] = [:]
-    /// The requests that wait for a connection. Their endpoint has an open connection, and no idle one.
+    /// Requests that wait for a connection. Their endpoint has at least one connection, but no idle connection.
     private var postponed: [HTTPEndpoint: Deque<PostponedRequest>] = [:]
     private var isStopped = false
     private let maxIdleCount: Int

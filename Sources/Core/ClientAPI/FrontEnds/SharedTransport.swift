@@ -21,8 +21,8 @@ package final class SharedTransport: CallTransport, ClientCertificates {
         var held: [Bytes?] = []
     }
 
-    /// Total size in bytes of the held messages that exceed `FrontEnd.readAheadByteCount`, above which a further one
-    /// ends its stream. A few kilobytes of compressed input can contain megabytes.
+    /// Total size in bytes of the held messages that exceed `FrontEnd.readAheadByteCount`, above which a further
+    /// long message ends its stream. A few kilobytes of compressed input can contain megabytes.
     static let maxLongByteCount = 16 << 20
 
     private let clock: () -> UInt64

@@ -3,12 +3,12 @@ internal import Primitives
 
 /// A client that sends several renewals and the end of its requests without waiting for responses.
 ///
-/// The workload chooses the first renewal. The others are for leases that never exist, and only test the order.
+/// The workload chooses the first renewal. Further renewals use nonexistent leases, and only test the order.
 struct PipelinedRenewals {
     private let ids: [Int64]
     private var responseCount = 0
 
-    /// A number of renewals that exceeds the window of a stream, and what a front end reads ahead.
+    /// Number of renewals that exceeds both the window of a stream and the read-ahead of a front end.
     private static let longCount: UInt64 = 160
 
     /// Creates the client of a call. One in four calls has further renewals, and one in 64 has many.
@@ -27,7 +27,7 @@ struct PipelinedRenewals {
         }
     }
 
-    /// Whether the first renewal has its response.
+    /// True if the client has received the response to the first renewal.
     var hasResult: Bool { responseCount > 0 }
     var isComplete: Bool { responseCount == ids.count }
 
