@@ -1,5 +1,7 @@
 /// Limits that etcd's users rely on. For limits that an operator can change, these are the defaults.
 package enum Limits {
+    /// Approximate memory of a queued message in bytes, in addition to its length.
+    package static let messageOverheadByteCount = 48
     /// Maximum size of a proposal in bytes (`--max-request-bytes`).
     package static let maxRequestByteCount = 1_572_864
     /// Maximum number of bytes by which a gRPC message may exceed `maxRequestByteCount` (etcd v3.6

@@ -13,8 +13,6 @@ final class WebSocketInput: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
 
-    /// Approximate memory of a waiting message in bytes, in addition to its length.
-    private static let messageOverheadByteCount = 48
     private static let maxControlFrameByteCount = 131
 
     /// Maximum time that the connection holds input without completing or passing on a message.
@@ -98,13 +96,13 @@ final class WebSocketInput: ChannelDuplexHandler {
     // MARK: Messages
 
     func append(_ message: Bytes) {
-        if reserve(message.count + Self.messageOverheadByteCount) { messages.append(message) }
+        if reserve(message.count + Limits.messageOverheadByteCount) { messages.append(message) }
     }
 
     /// Removes and returns the next message; nil if there is none.
     func takeMessage() -> Bytes? {
         guard let message = messages.popFirst() else { return nil }
-        release(message.count + Self.messageOverheadByteCount)
+        release(message.count + Limits.messageOverheadByteCount)
         timer.take()?.cancel()
         startTimer()
         if isReadPending, let context { read(context: context) }

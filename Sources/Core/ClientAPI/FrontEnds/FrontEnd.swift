@@ -41,8 +41,6 @@ package final class FrontEnd: CallHandler {
     private static let keptByteCount = 256 << 10
     /// Memory in bytes of a stream's messages after which the stream waits for the core: a window of renewals.
     static let readAheadByteCount = 8192
-    /// Approximate memory of a message in bytes, in addition to its length.
-    private static let messageOverheadByteCount = 48
 
     /// Index among the front ends of the member.
     package let number: Int
@@ -124,7 +122,7 @@ package final class FrontEnd: CallHandler {
 
     package func streamMessage(_ call: CallID, message: RawSpan) {
         events.append((call, .streamMessage(store(message))))
-        let byteCount = readAhead[call, default: 0] + message.byteCount + Self.messageOverheadByteCount
+        let byteCount = readAhead[call, default: 0] + message.byteCount + Limits.messageOverheadByteCount
         readAhead[call] = byteCount
         guard byteCount >= Self.readAheadByteCount else { return }
         reached(.frontEndPausedReads)

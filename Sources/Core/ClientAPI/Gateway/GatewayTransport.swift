@@ -52,8 +52,6 @@ package final class GatewayTransport: CallTransport {
     /// bytes.
     static let maxWaitingByteCount = 32 << 20
     private static let smallByteCount = 16 << 10
-    /// Approximate memory of a message in bytes, in addition to its length.
-    private static let messageOverheadByteCount = 48
     /// Maximum number of messages of a stream that are delivered before the loop handles other events.
     static let maxBatchCount = 256
 
@@ -158,7 +156,7 @@ package final class GatewayTransport: CallTransport {
 
     /// Returns the approximate memory of messages in bytes.
     static func byteCount(of messages: [Bytes]) -> Int {
-        messages.reduce(0) { $0 + $1.count + messageOverheadByteCount }
+        messages.reduce(0) { $0 + $1.count + Limits.messageOverheadByteCount }
     }
 
     private func failOverloaded(_ id: CallID, _ handler: some CallHandler) {
