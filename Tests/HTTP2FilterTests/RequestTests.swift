@@ -90,6 +90,18 @@ import Testing
         #expect(harness.takeInput(.http).last == .reset(1, .cancel))
     }
 
+    @Test func smallWindowUpdatesAreCombined() {
+        let harness = Harness()
+        harness.connect(.http, stream: 1)
+        harness.forward(from: .http, .windowUpdate(0, 1 << 24), .windowUpdate(1, 16_380), .windowUpdate(1, 4))
+        #expect(harness.takeOutput().isEmpty)
+        harness.forward(from: .http, .windowUpdate(1, 1), .windowUpdate(1, 2))
+        #expect(harness.takeOutput() == [.windowUpdate(1, 16_385)])
+        // The backend sends no further update, so the client must receive the rest when its window is used up.
+        for _ in 0..<65 { harness.send(.data(1, Bytes(repeating: 0, count: 16_384))) }
+        #expect(harness.takeOutput() == [.windowUpdate(1, 2)])
+    }
+
     @Test func deferredCallsAreLimited() {
         let harness = Harness { ($0.maxSilentCallCount, $0.maxDeferredCallCount) = (0, 2) }
         harness.send(

@@ -13,13 +13,13 @@ import Testing
         let (encoded, trailers) = (block(status), [("grpc-status", "0")])
         harness.forward(
             from: .grpc, chunkByteCount: chunkByteCount, Frame(.headers, stream: 1, Bytes(encoded[..<3])),
-            Frame(.continuation, .endHeaders, stream: 1, Bytes(encoded[3...])), .windowUpdate(1, 9),
+            Frame(.continuation, .endHeaders, stream: 1, Bytes(encoded[3...])), .windowUpdate(1, 90_000),
             .data(1, message(3000)), .headers(1, trailers, ends: true))
         // The first block of a connection sets the size of the table to 0.
         let first = Frame(.headers, .endHeaders, stream: 7, [0x20] + encoded)
         #expect(
             harness.takeOutput() == [
-                first, .windowUpdate(7, 9), .data(7, message(3000)), .headers(7, trailers, ends: true),
+                first, .windowUpdate(7, 90_000), .data(7, message(3000)), .headers(7, trailers, ends: true),
             ])
         #expect((harness.lentByteCount > 0) == (chunkByteCount >= 1500))
         #expect(harness.filter.usedByteCount == 0)

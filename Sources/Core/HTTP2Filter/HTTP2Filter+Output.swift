@@ -186,14 +186,27 @@ extension HTTP2Filter {
             if header.flags.contains(.endStream) { endResponse(id) }
             return
         }
+        if header.kind == .windowUpdate {
+            guard let index = streams.index(forKey: id) else { unreachable("a backend's stream is open") }
+            streams.values[index].windowIncrease += Int(payload.uint32(at: 0))
+            return updateWindow(of: &streams.values[index], id)
+        }
         context.clientOutput.append(FrameHeader(header.kind, stream: id, length: payload.count))
         context.clientOutput.append(payload)
-        if header.kind == .windowUpdate {
-            streams[id]?.inputWindow += Int(payload.uint32(at: 0))
-        } else if header.kind == .resetStream {
+        if header.kind == .resetStream {
             remove(id)
             closeIfDrained()
         }
+    }
+
+    /// Sends the backend's window updates once they reach a 64th of the client's window.
+    ///
+    /// The core updates the window after each message. A separate write for that frame makes a renewal a fifth more
+    /// expensive.
+    func updateWindow(of stream: inout Stream, _ id: UInt32) {
+        guard stream.windowIncrease > stream.inputWindow / 64 else { return }
+        stream.inputWindow += stream.windowIncrease
+        context.clientOutput.appendWindowUpdate(stream: id, byteCount: exchange(&stream.windowIncrease, with: 0))
     }
 
     /// The instruction that sets the size of the dynamic table to 0 (RFC 7541, section 6.3).

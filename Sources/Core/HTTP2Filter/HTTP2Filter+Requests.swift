@@ -204,6 +204,7 @@ extension HTTP2Filter {
             unreachable("a started stream has a backend")
         }
         stream.inputWindow -= content.count
+        if !endsStream { updateWindow(of: &stream, id) }
         stream.isEndedByClient = endsStream
         stream.isInputClosed = endsStream
         let offset = context[input: link.backend].count

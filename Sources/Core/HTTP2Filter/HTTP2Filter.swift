@@ -48,6 +48,8 @@ package final class HTTP2Filter {
         var framing: MessageFraming
         /// Number of bytes of content that the client may send.
         var inputWindow = FilterSettings.streamWindowByteCount
+        /// Sum in bytes of the backend's window updates that the client has not received.
+        var windowIncrease = 0
     }
 
     /// A call that the core receives with its first message.
