@@ -99,11 +99,16 @@ final class WatchService: StreamService {
 /// A client renews all its leases on one stream, and each renewal needs several iterations of the loop. The renewals of
 /// a stream therefore overlap. Their responses and the end of the stream keep the order of the requests, as in etcd.
 final class LeaseKeepAliveService: StreamService {
-    private struct Stream {
+    private final class Stream {
+        let call: CallID
         /// The renewals whose responses were not sent, in order. The result is nil while the node has the renewal.
         var renewals: Deque<(token: RequestToken, result: Result<EncodedResponse, EtcdError>?)> = []
         /// State of the stream after its last response.
         var end = StreamState.open
+
+        init(_ call: CallID) { self.call = call }
+
+        var state: StreamState { renewals.isEmpty ? end : .open }
     }
 
     /// Maximum number of unsent responses of a stream.
@@ -117,10 +122,9 @@ final class LeaseKeepAliveService: StreamService {
     private let responder: Responder
     private let decoder = MessageDecoder()
     private var streams: [CallID: Stream] = [:]
-    /// The streams of the renewals in the node.
-    private var calls: [RequestToken: CallID] = [:]
-    /// The renewals in the node that started before the previous response of their stream was sent.
-    private var overlapping: Set<RequestToken> = []
+    /// The renewals in the node. A renewal overlaps if it started before the previous response of its stream was sent.
+    private var pending: [RequestToken: (stream: Stream, overlaps: Bool)] = [:]
+    private var overlappingCount = 0
     private var lastTokenNumber: UInt64 = 0
 
     init(node: Node, responder: Responder) {
@@ -128,68 +132,69 @@ final class LeaseKeepAliveService: StreamService {
         self.responder = responder
     }
 
-    func opened(_ call: CallID) { streams[call] = Stream() }
+    func opened(_ call: CallID) { streams[call] = Stream(call) }
 
     func acceptsMessage(_ call: CallID) -> Bool {
         guard let stream = streams[call], stream.end == .open else { return false }
         let limit = node.isLeader ? Self.maxOverlappingCount : Self.maxForwardedOverlappingCount
-        return stream.renewals.count < (overlapping.count < limit ? Self.windowCount : 1)
+        return stream.renewals.count < (overlappingCount < limit ? Self.windowCount : 1)
     }
 
     func received(_ message: RawSpan, _ call: CallID) throws(EtcdError) {
         let request = try decode(decoder, LeaseKeepAliveRequest.self, message)
         try node.check(.leaseKeepAlive(LeaseID(request.id)), responder.sender(of: call))
-        assertAlways(streams[call]?.renewals.count ?? .max < Self.windowCount, "a full window pauses the stream")
+        guard let stream = streams[call] else { unreachable("only an open stream has messages") }
+        assertAlways(stream.renewals.count < Self.windowCount, "a full window pauses the stream")
         lastTokenNumber += 1
         let token = RequestToken(.renewal, lastTokenNumber)
-        if streams[call]?.renewals.isEmpty == false { overlapping.insert(token) }
-        streams[call]?.renewals.append((token, nil))
-        calls[token] = call
+        pending[token] = (stream, overlaps: !stream.renewals.isEmpty)
+        if !stream.renewals.isEmpty { overlappingCount += 1 }
+        stream.renewals.append((token, nil))
         node.leases.keepAlive(LeaseID(request.id), token)
     }
 
     func requestsEnded(_ call: CallID, error: EtcdError?) -> StreamState {
-        streams[call]?.end = error.map { .failed($0) } ?? .complete
-        return state(of: call)
+        guard let stream = streams[call] else { return .open }
+        stream.end = error.map { .failed($0) } ?? .complete
+        return stream.state
     }
 
     /// Stores the node's result of a renewal, and returns its stream; nil if the stream has ended.
     func complete(_ token: RequestToken, _ result: Result<EncodedResponse, EtcdError>) -> CallID? {
-        guard let call = calls.removeValue(forKey: token) else { return nil }
-        overlapping.remove(token)
-        guard let index = streams[call]?.renewals.firstIndex(where: { $0.token == token }),
-            let first = streams[call]?.renewals.firstIndex(where: { $0.result == nil })
+        guard let stream = removePending(token) else { return nil }
+        guard let first = stream.renewals.firstIndex(where: { $0.result == nil }),
+            let index = stream.renewals[first...].firstIndex(where: { $0.token == token })
         else { unreachable("a stream lists its renewals in the node") }
-        streams[call]?.renewals[index].result = result
+        stream.renewals[index].result = result
         if first < index {
             reached(.renewalCompletedEarly)
-            if Canary.renewalsOvertake.isChosen { streams[call]?.renewals.swapAt(first, index) }
+            if Canary.renewalsOvertake.isChosen { stream.renewals.swapAt(first, index) }
         }
-        return call
+        return stream.call
     }
 
     func sendNext(_ call: CallID) -> StreamState {
-        while responder.transport(of: call).canSend(call), let result = streams[call]?.renewals.first?.result {
+        guard let stream = streams[call] else { return .open }
+        while let result = stream.renewals.first?.result, responder.transport(of: call).canSend(call) {
             switch result {
             case .success(let response): responder.send(call, revision: response.revision, body: response.body)
             case .failure(let error): return .failed(error)
             }
-            streams[call]?.renewals.removeFirst()
+            stream.renewals.removeFirst()
         }
-        return state(of: call)
-    }
-
-    private func state(of call: CallID) -> StreamState {
-        guard let stream = streams[call], stream.renewals.isEmpty else { return .open }
-        return stream.end
+        return stream.state
     }
 
     func ended(_ call: CallID) {
-        for (token, result) in streams.removeValue(forKey: call)?.renewals ?? [] where result == nil {
-            calls[token] = nil
-            overlapping.remove(token)
+        for (token, _) in streams.removeValue(forKey: call)?.renewals ?? [] where removePending(token) != nil {
             node.cancel(token)
         }
+    }
+
+    private func removePending(_ token: RequestToken) -> Stream? {
+        guard let (stream, overlaps) = pending.removeValue(forKey: token) else { return nil }
+        if overlaps { overlappingCount -= 1 }
+        return stream
     }
 }
 
