@@ -89,6 +89,28 @@ import Testing
         #expect(clients[0].openCalls.isEmpty)
     }
 
+    @Test func theWaitingResponsesOfAllStreamsShareALimit() {
+        func fillNewStream() -> Int {
+            _ = clients[0].openStream(EtcdMethod.leaseKeepAlive.path)
+            _ = clients[0].deliver(to: frontEnds[0])
+            shared.deliverEvents(of: frontEnds[0], to: handler)
+            let call = handler.calls[handler.calls.count - 1]
+            return (0..<1000).count { _ in
+                guard shared.canSend(call) else { return false }
+                shared.send(call, prefix: RawSpan(), body: [0])
+                return true
+            }
+        }
+        let window = LeaseKeepAliveService.windowCount
+        for _ in 0..<SharedTransport.maxSendingCount / window { #expect(fillNewStream() == window) }
+        #expect(fillNewStream() == SharedTransport.smallWindowCount)
+        // The end of a stream and the completion of messages both make room.
+        for call in handler.calls.prefix(2) { shared.finish(call) }
+        #expect([fillNewStream(), fillNewStream()] == [window, window - SharedTransport.smallWindowCount])
+        round(0)
+        #expect(fillNewStream() == window)
+    }
+
     @Test func aFrontEndReadsOnlyAFewMessagesAhead() {
         let stream = clients[0].openStream(EtcdMethod.watch.path)
         for _ in 0..<10 {

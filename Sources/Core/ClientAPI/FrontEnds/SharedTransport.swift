@@ -24,6 +24,10 @@ package final class SharedTransport: CallTransport, ClientCertificates {
     /// Total size in bytes of the held messages that exceed `FrontEnd.readAheadByteCount`, above which a further
     /// long message ends its stream. A few kilobytes of compressed input can contain megabytes.
     static let maxLongByteCount = 16 << 20
+    /// Number of messages in all front ends above which a stream of renewals may have only `smallWindowCount` messages
+    /// there. Clients that do not read could otherwise take 20 kB per stream.
+    static let maxSendingCount = 16_384
+    static let smallWindowCount = 16
 
     private let clock: () -> UInt64
     private var slots: [Slot] = []
@@ -32,6 +36,7 @@ package final class SharedTransport: CallTransport, ClientCertificates {
     /// Streams that were resumed while they held messages.
     private var resumed: [CallID] = []
     private var longByteCount = 0
+    private var sendingCount = 0
     package var arrivalNanoseconds: UInt64 = 0
 
     /// - Parameter clock: Returns the time of the front ends' transports.
@@ -100,6 +105,7 @@ package final class SharedTransport: CallTransport, ClientCertificates {
         case .sendCompleted:
             guard let slot = openSlot(call) else { return }
             slots[slot].sendingCount -= 1
+            sendingCount -= 1
             handler.sendCompleted(call)
         case .callEnded: if let slot = openSlot(call) { notifyEnd(of: call, slot, handler) }
         }
@@ -127,6 +133,7 @@ package final class SharedTransport: CallTransport, ClientCertificates {
 
     private func free(_ slot: Int) {
         for message in slots[slot].held { longByteCount -= Self.longByteCount(of: message) }
+        sendingCount -= slots[slot].sendingCount
         slots[slot] = Slot()
     }
 
@@ -176,8 +183,9 @@ package final class SharedTransport: CallTransport, ClientCertificates {
     /// end would let leases expire.
     package func canSend(_ call: CallID) -> Bool {
         guard let slot = openSlot(call) else { return false }
-        let isRenewal = slots[slot].method?.rawValue == EtcdMethod.leaseKeepAlive.rawValue
-        return slots[slot].sendingCount < (isRenewal ? LeaseKeepAliveService.windowCount : 1)
+        let count = slots[slot].sendingCount
+        guard slots[slot].method?.rawValue == EtcdMethod.leaseKeepAlive.rawValue else { return count == 0 }
+        return count < (sendingCount < Self.maxSendingCount ? LeaseKeepAliveService.windowCount : Self.smallWindowCount)
     }
 
     package func send(_ call: CallID, prefix: RawSpan, body: Bytes) {
@@ -191,6 +199,7 @@ package final class SharedTransport: CallTransport, ClientCertificates {
     private func send(_ action: FrontEnd.Command.Action, on call: CallID) {
         guard let slot = openSlot(call) else { return }
         slots[slot].sendingCount += 1
+        sendingCount += 1
         add(action, call)
     }
 
