@@ -84,6 +84,18 @@ def test_a_follower_forwards_overlapping_renewals_on_few_connections() -> None:
         check("20 streams need two connections each, and share 32 further ones", count <= 2 * 20 + 32 + 5, count)
 
 
+def test_followers_close_their_connections_to_a_former_leader() -> None:
+    """The former leader needs the descriptors to forward requests. Idle connections otherwise close after 20 s."""
+    with Cluster(["martlet"] * 2, Settings(heartbeat=200, election=3000)) as cluster, HTTP2Client(cluster.members[1].endpoint) as client:
+        former, other = cluster.members
+        cluster.move_leader(former)
+        before = descriptor_count(former)
+        renew(former, client, 100, 1)
+        assert descriptor_count(former) > before + 20
+        cluster.move_leader(other)
+        check("the former leader's descriptors are free", wait_until(lambda: descriptor_count(former) < before + 10, 10), descriptor_count(former) - before)
+
+
 def test_incoming_connections_leave_descriptors_for_forwarded_renewals() -> None:
     with contextlib.closing(Cluster(["martlet"] * 2, Settings(heartbeat=200, election=3000))) as cluster:
         leader, follower = cluster.members

@@ -137,6 +137,8 @@ package final class Node {
     package var store: Store { state.store }
     package var mvcc: MVCCStore { state.mvcc }
     package var responses: ResponseBudget { state.responses }
+    /// The current leader; `MemberID.none` if it is unknown.
+    package var leader: MemberID { state.raft.leader }
     package var hasLeader: Bool { state.hasLeader }
     package var isLeader: Bool { state.isLeader }
     package var isLearner: Bool { state.isLearner }

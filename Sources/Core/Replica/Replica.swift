@@ -59,6 +59,7 @@ package final class Replica {
     /// The values that the shell compares in every round, for which `status` would be too expensive.
     package var compactionProgress: CompactionProgress? { node.mvcc.compactionProgress }
     package var clusterChangeCount: UInt64 { node.applier.cluster.changeCount }
+    package var leader: MemberID { node.leader }
     package var responseByteCount: Int { node.responses.usedByteCount }
 
     // MARK: Input

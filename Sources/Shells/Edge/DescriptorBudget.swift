@@ -23,6 +23,9 @@ package final class DescriptorBudget: Sendable {
     /// The reserve of etcd (etcd v3.6 `server/embed/etcd.go`). With a high limit, it is a sixteenth.
     private static let minReserve: Int32 = 150
 
+    /// Number of outgoing connections for requests that are not optional: half of the smallest reserve for files.
+    package static let guaranteedOutgoingCount = Int(minReserve / 6)
+
     /// The lowest descriptor that the connections may not use.
     let maxDescriptor: Int32
     let maxCount: Int

@@ -64,9 +64,6 @@ package final class HTTPClient {
 
     /// Size in bytes of a connection's unsent output above which it is not writable.
     private static let maxUnsentByteCount = 64 << 10
-    /// Number of connections for requests that incoming connections cannot prevent: half of the smallest reserve for
-    /// files (`DescriptorBudget`).
-    private static let guaranteedCount = 24
 
     /// - Parameter maxIdleCount: Maximum number of idle connections per endpoint.
     package init(on poller: Poller, dialer: Dialer, maxIdleCount: Int = 4) {
@@ -80,6 +77,10 @@ package final class HTTPClient {
         isStopped = true
         for next in exchange(&postponed, with: [:]).values.joined() { next.promise.fail(HTTPClientError.closed) }
         for channel in channels.values { channel.close(promise: nil) }
+    }
+
+    package func closeIdleConnections() {
+        for connection in exchange(&idle, with: [:]).values.joined() { connection.close() }
     }
 
     // MARK: Requests
@@ -108,7 +109,8 @@ package final class HTTPClient {
             return
         }
         let connection = HTTPClientConnection(to: endpoint, request, promise, client: self)
-        let isOptional = open[endpoint] != nil && open.values.reduce(0) { $0 + $1.count } >= Self.guaranteedCount
+        let openCount = open.values.reduce(0) { $0 + $1.count }
+        let isOptional = open[endpoint] != nil && openCount >= DescriptorBudget.guaranteedOutgoingCount
         open[endpoint, default: []].insert(ObjectIdentifier(connection))
         connect(to: endpoint, isOptional: isOptional, connection).assumeIsolated().whenFailure { connection.fail($0) }
     }
@@ -123,7 +125,7 @@ package final class HTTPClient {
         let deadline = NIODeadline.now() + .milliseconds(request.timeoutMilliseconds)
         postponed[endpoint, default: []].append(
             PostponedRequest(request: request, promise: promise, deadline: deadline))
-        // The connections to a former leader make room for later requests.
+        // Connections that were busy at a change of the leader make room for later requests.
         for connections in idle.values { connections.first?.close() }
     }
 

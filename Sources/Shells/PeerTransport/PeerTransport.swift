@@ -102,6 +102,12 @@ package final class PeerTransport: Sendable {
         perform { PeerRequests.send(request, $0) }
     }
 
+    /// Closes the idle connections for requests. After a change of the leader, the former leader needs their
+    /// descriptors to forward its own clients' requests.
+    package func closeIdleConnections() {
+        perform { $0.client.closeIdleConnections() }
+    }
+
     /// Reports that the core has processed messages of this total size (`PeerEvent.messages`).
     package func processed(byteCount: Int) {
         perform { $0.processed(byteCount: byteCount) }

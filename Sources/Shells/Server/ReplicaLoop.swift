@@ -62,6 +62,8 @@ final class ReplicaLoop {
     /// The memory of responses in bytes from which on freed memory is returned to the system.
     private let burstByteCount: Int
     private var mustReturnMemory = false
+    /// The last known leader.
+    private var lastLeader = MemberID.none
     private let certificates: EndpointCertificates
     /// Time of the next check whether certificates expire, in nanoseconds on the monotonic clock.
     private var nextCertificateCheck: UInt64 = 0
@@ -197,6 +199,9 @@ final class ReplicaLoop {
         }
         compactionLog.update(replica)
         clusterLog.update(replica)
+        if replica.leader != .none, exchange(&lastLeader, with: replica.leader) != replica.leader {
+            peers.closeIdleConnections()
+        }
         saturationLog.update(now: now, idleNanoseconds: frontEnds.poller.idleNanoseconds)
         if now >= nextCertificateCheck { checkCertificates(now) }
         returnMemoryOfBursts()
