@@ -6,7 +6,7 @@ import Testing
 @Suite struct AdmissionTests {
     /// There is room for four lists, and for 16 waiting ones.
     private let admission = Admission(
-        capacity: 64 * Admission.callByteCount, proposedByteCount: { 0 }, report: { _, _ in })
+        capacity: 64 * Limits.callByteCount, proposedByteCount: { 0 }, report: { _, _ in })
 
     /// Leaves room for one list.
     init() throws {
@@ -55,6 +55,22 @@ import Testing
         for index in UInt32(0)...16 { try admit(index, "a") }
         #expect(throws: EtcdError.overloaded) { try admit(17, "a") }
         #expect(try !admit(18, "b") && admission.rejectedCount == 1)
+    }
+
+    /// The limit of the queue is 16 calls without a message.
+    @Test func manyClientsCannotExceedTheLimitOfAQueueByMuch() throws {
+        try admit(0, "a")
+        func waitingCount(after indexes: Range<UInt32>, messageByteCount: Int) -> Int {
+            let message = Bytes(repeating: 0, count: messageByteCount)
+            for index in indexes {
+                _ = try? unsafe admission.admit(call(index), .range, message.span.bytes, byteCount: 1 << 20, now: 0) {
+                    "\(index)"
+                }
+            }
+            return admission.waitingCount
+        }
+        #expect(waitingCount(after: 100..<200, messageByteCount: 3 * Limits.callByteCount) == 8)
+        #expect(waitingCount(after: 200..<300, messageByteCount: 0) == 8 + 32)
     }
 
     @Test func requestsLeaveTheQueueWhenTheyAreCancelledOrExpire() throws {

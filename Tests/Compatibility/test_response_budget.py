@@ -107,10 +107,10 @@ def test_short_records_through_the_gateway_are_complete_or_rejected():
         assert 200 in list(pool.map(status, range(5)))
 
 
-def unread(server, path, request_type, request, count=1):
+def unread(server, path, request_type, request, count=1, source=""):
     """Returns a connection with calls, from which nothing is read."""
     host, port = server.endpoint.split(":")
-    connection = socket.create_connection((host, int(port)), timeout=60)
+    connection = socket.create_connection((host, int(port)), timeout=60, source_address=(source, 0))
     if path == "/v3/kv/range":
         connection.sendall(b"POST %s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s" % (path.encode(), len(request), request))
     else:
@@ -140,6 +140,14 @@ def test_unread_responses_share_a_quarter_of_the_memory(path, request_type, requ
             assert client.call("KV/Range", key=b"k000000")["count"] == 1
             time.sleep(0.1)
         assert wait_until(lambda: not client.rejection("KV/Range", key=b"k000000", range_end=b"k000100"), 60)
+
+
+def test_a_list_overtakes_those_of_a_client_that_does_not_read():
+    """About five of the unread lists start every five seconds."""
+    with filled(1000, WITH_LITTLE_MEMORY) as (server, client, _), unread(server, "/etcdserverpb.KV/Range", "etcdserverpb.RangeRequest", ALL_KEYS, 30, "127.0.0.2"):
+        assert wait_until(lambda: server.metric("martlet_waiting_ranges") >= 20)
+        code, _, _ = client.unary("/etcdserverpb.KV/Range", encode("etcdserverpb.RangeRequest", {**ALL_KEYS, "limit": 2000}), 60)
+        assert code == 0 and server.metric("martlet_waiting_ranges") >= 10
 
 
 def test_the_memory_of_unread_responses_returns_to_the_system():

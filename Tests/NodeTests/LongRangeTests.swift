@@ -117,6 +117,62 @@ import Testing
         }
     }
 
+    /// Returns a member on which further lists wait for an unread response.
+    private func blockedMember() throws -> TestMember {
+        let member = try member { $0.responses.pacedByteCount = 100 }
+        member.unsent = []
+        _ = list(member)
+        member.settle()
+        return member
+    }
+
+    @Test func aWaitingRangePinsNoViewAndReadsALaterState() throws {
+        let member = try blockedMember()
+        let (viewCount, oldRevision) = (member.node.store.openViewCount, member.node.mvcc.currentRevision)
+        let old = list(member) { $0.revision = oldRevision }
+        _ = list(member)
+        #expect(member.node.longRanges.waitingCount == 2 && member.node.store.openViewCount == viewCount)
+        member.put("key 100", [255])
+        member.settle()
+        _ = member.compact(member.node.mvcc.currentRevision)
+        member.settle()
+        member.release(try #require(member.unsent?.first).response)
+        member.settle()
+        #expect(member.reply(to: old) == .failure(.compacted))
+        let body = try #require(member.unsent?.last).response.body.joined()
+        #expect(try RangeResponse(decoding: body).kvs.first?.value == [255])
+    }
+
+    @Test func theClientsOfWaitingRangesTakeTurns() throws {
+        let member = try blockedMember()
+        let greedy = (0..<10).map { _ in list(member) }
+        member.node.identifyClients { greedy.contains($0) ? "" : "modest" }
+        let modest = list(member)
+        for _ in 0..<2 {
+            member.release(try #require(member.unsent?.last).response)
+            member.settle()
+        }
+        #expect(member.unsent?.dropFirst().map(\.token) == [greedy[0], modest])
+    }
+
+    @Test func waitingRangesAreLimitedAndCancelledOnesMakeRoom() throws {
+        let member = try blockedMember()
+        let end = Bytes(repeating: 255, count: 1 << 20)
+        let tokens = (0..<33).map { _ in list(member) { $0.rangeEnd = end } }
+        #expect(member.node.longRanges.waitingCount == 32 && member.reply(to: tokens[32]) == .failure(.overloaded))
+        for token in tokens { member.node.cancel(token) }
+        #expect(member.node.longRanges.waitingCount == 0)
+    }
+
+    @Test func aCancelledRangeDoesNotWaitForItsSecondJob() throws {
+        let member = try member()
+        let tokens = (0..<5).map { _ in list(member) }
+        for _ in tokens { member.runReader() }
+        let viewCount = member.node.store.openViewCount
+        member.node.cancel(tokens[4])
+        #expect(member.node.longRanges.waitingCount == 0 && member.node.store.openViewCount == viewCount - 1)
+    }
+
     @Test func aClientThatDoesNotReadNeitherBlocksRangesNorLetsThemPinMoreViews() throws {
         let member = try member { ($0.responses.pacedByteCount, $0.responses.lendingByteCount) = (100, 1) }
         member.unsent = []

@@ -47,6 +47,16 @@ import Testing
         }
     }
 
+    @Test func theClientsOfWaitingTransactionsTakeTurns() throws {
+        let member = try member()
+        let greedy = (0..<10).map { _ in start(member) }
+        member.node.identifyClients { greedy.contains($0) ? "" : "modest" }
+        let modest = start(member)
+        member.settle()
+        let order = member.replies.suffix(11).map(\.token)
+        #expect(try #require(order.firstIndex(of: modest)) <= 2)
+    }
+
     @Test func writesAndCompactionsDoNotAffectATransaction() throws {
         let member = try member()
         let (revision, viewCount) = (member.node.mvcc.currentRevision, member.node.store.openViewCount)

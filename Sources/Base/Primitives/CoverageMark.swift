@@ -81,6 +81,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case nodeReadsFailedAtLeaderChange
     /// A read-only transaction waited for a large transaction after its first job.
     case nodeLongTxnWaited
+    /// A long range waited without its view, and started again.
+    case nodeLongRangeRestarted
     /// A former leader stopped revoking leases.
     case nodeLeaseClockStopped
     /// A renewal arrived after its lease had expired.

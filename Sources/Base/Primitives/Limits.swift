@@ -2,6 +2,8 @@
 package enum Limits {
     /// Approximate memory of a queued message in bytes, in addition to its length.
     package static let messageOverheadByteCount = 48
+    /// Estimated memory in bytes of a call, without its message.
+    package static let callByteCount = 4096
     /// Maximum size of a proposal in bytes (`--max-request-bytes`).
     package static let maxRequestByteCount = 1_572_864
     /// Maximum number of bytes by which a gRPC message may exceed `maxRequestByteCount` (etcd v3.6

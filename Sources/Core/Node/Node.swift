@@ -152,6 +152,9 @@ package final class Node {
         for component in components { component.cancel(token) }
     }
 
+    /// Sets the function that names the client of a request in progress. Clients take turns while long reads wait.
+    package func identifyClients(with name: @escaping (RequestToken) -> String) { state.clientName = name }
+
     /// Identifies the sender of a request by its token.
     package func sender(token: Bytes?) -> Sender { users.sender(token: token) }
 

@@ -1,4 +1,5 @@
-internal import DequeModule
+internal import Auth
+internal import EtcdMessages
 internal import MVCC
 internal import Primitives
 internal import Store
@@ -9,19 +10,32 @@ internal import Store
 /// waiting ──> first job ──> waiting ──> further jobs ──> response
 ///                 └─────────────────────────────────────────┘
 /// ```
-/// Ranges wait while earlier ones use their part of `ResponseBudget`. Long records are lent to a response, so its view
-/// stays pinned until it is sent.
+/// Ranges wait while earlier ones use their part of `ResponseBudget`, and their clients take turns. A range waits for
+/// its first job without a view, and then starts again. Long records are lent to a response, so its view stays pinned
+/// until it is sent.
 package final class LongRanges: Component {
+    /// A range before its first job.
+    struct NewRange {
+        let request: RangeRequest
+        let sender: Sender
+        let token: RequestToken
+        /// Start time of the range, by the stopwatch of `NodeMeasurements`.
+        let start: UInt64
+    }
+
+    /// Limit in bytes of the ranges that wait for their first job. `Admission` underestimates ranges of deleted keys,
+    /// which could otherwise take the capacity of the small ranges.
+    private static let maxWaitingByteCount = 32 << 20
     /// Maximum number of ranges that are read beyond their first job. More would not finish sooner, but each needs
     /// memory for its response. With only one, all others would wait for the largest.
     private static let maxLargeCount = 4
 
     private let state: NodeState
     /// Ranges that wait for their first job, and for their second.
-    private var waitingNew: Deque<RangeJob> = []
-    private var waitingLarge: Deque<RangeJob> = []
+    private var waitingNew = FairQueue<NewRange>(maxByteCount: maxWaitingByteCount)
+    private var waitingLarge = FairQueue<RangeJob>()
     private var largeCount = 0
-    /// The ranges whose requesters wait for the response.
+    /// The ranges after the start of their first job whose requesters wait for the response.
     private var pending: Set<RequestToken> = []
 
     init(_ state: NodeState) {
@@ -31,20 +45,20 @@ package final class LongRanges: Component {
     package var waitingCount: Int { waitingNew.count + waitingLarge.count }
     private var hasBudget: Bool { state.responses.hasRoom(.ranges) }
 
-    /// Continues a range.
-    ///
-    /// - Parameter start: Start time of the range, by the stopwatch of `NodeMeasurements`.
-    func add(_ cursor: consuming RangeCursor, _ token: RequestToken, start: UInt64) {
-        let job = RangeJob(token: token, range: state.mvcc.pin(cursor), slice: state.settings.rangeSlice, start: start)
-        pending.insert(token)
-        // The first slice is read again later, so that waiting needs no memory.
-        if !hasBudget { job.range.cursor.take() }
-        waitingNew.append(job)
-        step()
+    /// Continues a range after its first slice.
+    func add(_ cursor: consuming RangeCursor, _ range: NewRange) {
+        if hasBudget, waitingNew.isEmpty, !canStartLarge { return start(cursor, range) }
+        let isQueued = waitingNew.add(
+            range, range.token, client: state.clientName(range.token), messageByteCount: range.request.encodedByteCount)
+        if !isQueued { state.rejectRange(range.token, .etcd(.overloaded), start: range.start) }
     }
 
-    /// Abandons the range of a client that has gone, before its next job. Other tokens are ignored.
-    func cancel(_ token: RequestToken) { pending.remove(token) }
+    /// Abandons the range of a client that has gone, at the latest after its current job. Other tokens are ignored.
+    func cancel(_ token: RequestToken) {
+        waitingNew.remove(token)
+        pending.remove(token)
+        if let job = waitingLarge.remove(token) { abandon(job) }
+    }
 
     // MARK: Jobs
 
@@ -59,15 +73,27 @@ package final class LongRanges: Component {
     var nextDeadline: UInt64 { canStartNew || canStartLarge ? 0 : .max }
 
     func step() {
-        while canStartLarge, var job = waitingLarge.popFirst() {
+        while canStartLarge, var job = waitingLarge.next() {
             job.isLarge = true
             largeCount += 1
             run(job)
         }
-        while canStartNew, let job = waitingNew.popFirst() {
-            job.range.lender.minByteCount = state.responses.lendingByteCount(for: job.token)
-            run(job)
+        while canStartNew, let range = waitingNew.next() {
+            reached(.nodeLongRangeRestarted)
+            do throws(MVCCError) {
+                try state.checkRead(.range(range.request), range.sender)
+                start(try state.mvcc.openRange(range.request), range)
+            } catch {
+                state.rejectRange(range.token, error, start: range.start)
+            }
         }
+    }
+
+    private func start(_ cursor: consuming RangeCursor, _ range: NewRange) {
+        let pinned = state.mvcc.pin(cursor)
+        pinned.lender.minByteCount = state.responses.lendingByteCount(for: range.token)
+        pending.insert(range.token)
+        run(RangeJob(token: range.token, range: pinned, slice: state.settings.rangeSlice, start: range.start))
     }
 
     private func run(_ job: RangeJob) {
@@ -105,7 +131,7 @@ package final class LongRanges: Component {
         } else if job.isLarge {
             run(job)
         } else if reserve(job, growth: 0) {
-            waitingLarge.append(job)
+            waitingLarge.add(job, job.token, client: state.clientName(job.token))
         }
     }
 

@@ -1,5 +1,4 @@
 internal import Auth
-internal import DequeModule
 internal import EtcdMessages
 internal import MVCC
 internal import Primitives
@@ -12,13 +11,12 @@ internal import Primitives
 /// ```
 /// Most transactions end with their first job, and do not wait for large transactions. Only one transaction is beyond
 /// its first job, and only while earlier responses leave room in `ResponseBudget`. A transaction waits without a view
-/// or a partial response, and then starts again.
+/// or a partial response, and then starts again. Clients take turns.
 final class ReadOnlyTxns: Component {
     /// Transactions whose jobs run one after another.
     private struct Lane {
         var hasJob = false
-        /// In the order of arrival. Some have been cancelled since.
-        var waiting: Deque<RequestToken> = []
+        var waiting = FairQueue<RequestToken>()
 
         var isFree: Bool { !hasJob && waiting.isEmpty }
         var canStart: Bool { !hasJob && !waiting.isEmpty }
@@ -43,14 +41,18 @@ final class ReadOnlyTxns: Component {
     func execute(_ request: TxnRequest, from sender: Sender, _ token: RequestToken) {
         guard let cursor = open(request, from: sender, token) else { return }
         pending[token] = (request, sender)
-        if new.isFree { run(job(cursor, token, .new)) } else { new.waiting.append(token) }
+        if new.isFree { run(job(cursor, token, .new)) } else { wait(token, in: .new) }
+    }
+
+    private func wait(_ token: RequestToken, in stage: TxnJob.Stage) {
+        let client = state.clientName(token)
+        self[stage].waiting.add(token, token, client: client)
     }
 
     /// Drops the transaction of a client that has gone, before its next job. Other tokens are ignored.
     func cancel(_ token: RequestToken) {
-        guard pending.removeValue(forKey: token) != nil, new.waiting.count + large.waiting.count > 2 * pending.count
-        else { return }
-        for stage in TxnJob.Stage.allCases { self[stage].waiting.removeAll { pending[$0] == nil } }
+        guard pending.removeValue(forKey: token) != nil else { return }
+        for stage in TxnJob.Stage.allCases { self[stage].waiting.remove(token) }
     }
 
     /// Responds to a transaction that has ended, or continues it.
@@ -67,7 +69,7 @@ final class ReadOnlyTxns: Component {
             return run(TxnJob(token: job.token, txn: job.txn, slice: job.slice, stage: .large))
         } else {
             reached(.nodeLongTxnWaited)
-            large.waiting.append(job.token)
+            wait(job.token, in: .large)
         }
         state.mvcc.release(job.txn)
     }
@@ -84,11 +86,10 @@ final class ReadOnlyTxns: Component {
     }
 
     private func startNext(_ stage: TxnJob.Stage) {
-        while let token = self[stage].waiting.popFirst() {
-            guard let (request, sender) = pending[token] else { continue }
-            if let cursor = open(request, from: sender, token) { run(job(cursor, token, stage)) }
-            return
+        guard let token = self[stage].waiting.next(), let (request, sender) = pending[token] else {
+            unreachable("a waiting transaction is pending")
         }
+        if let cursor = open(request, from: sender, token) { run(job(cursor, token, stage)) }
     }
 
     /// Executes the first slice. Returns nil if the transaction has ended with it.

@@ -176,7 +176,7 @@ package final class Reads: Component {
                 state.measureRange(cursor, token, start: start)
                 state.respond(token, .success(cursor.response))
             } else {
-                longRanges.add(cursor, token, start: start)
+                longRanges.add(cursor, .init(request: request, sender: sender, token: token, start: start))
             }
         } catch {
             state.rejectRange(token, error, start: start)

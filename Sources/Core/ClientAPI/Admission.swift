@@ -15,6 +15,16 @@ internal import Primitives
 /// A cost is the estimated number of bytes that a request reads and writes. Each kind of request has a lane with its
 /// own capacity and queue, so that none of them waits for another kind.
 package final class Admission {
+    struct WaitingRequest {
+        let call: CallID
+        let method: EtcdMethod
+        let message: Bytes
+        let client: String
+        let cost: Int
+        /// In nanoseconds of the monotonic clock. Requests are added in the order of their deadlines.
+        let deadline: UInt64
+    }
+
     /// The kinds of requests. The raw value is the index of their lane.
     private enum Kind: Int, CaseIterable {
         case read, write, list, password
@@ -51,7 +61,7 @@ package final class Admission {
         /// A single huge request is no overload: at least this many requests of any cost run at once.
         private static let minRunningCount = 4
 
-        var queue: FairQueue
+        var queue: FairQueue<WaitingRequest>
         let capacity: Int
         private(set) var runningCost = 0
 
@@ -82,8 +92,6 @@ package final class Admission {
         let charge: Int
     }
 
-    /// The cost of any call.
-    static let callByteCount = 4096
     /// Number of bytes from which on a request that reads them is a list.
     private static let listByteCount = 256 << 10
     /// The writes of five members must fit into the leader's log, which drops forwarded proposals when it is full.
@@ -141,16 +149,18 @@ package final class Admission {
     ) throws(EtcdError) -> Bool {
         // A request that `next` has returned is dispatched a second time.
         if isRunning(call) { return true }
-        let cost = Self.callByteCount + message.byteCount + byteCount
+        let cost = Limits.callByteCount + message.byteCount + byteCount
         let lane = Kind(method, byteCount: byteCount, isReadOnlyTxn: isReadOnlyTxn).rawValue
-        if hasRoom(in: lane), lanes[lane].queue.count == 0 {
+        if hasRoom(in: lane), lanes[lane].queue.isEmpty {
             start(call, in: lane, cost: cost)
             return true
         }
-        let request = FairQueue.Request(
+        let request = WaitingRequest(
             call: call, method: method, message: Bytes(copying: message), client: client(), cost: cost,
             deadline: now + Self.maxWaitNanoseconds)
-        guard lanes[lane].queue.add(request) else {
+        let isQueued = lanes[lane].queue.add(
+            request, RequestToken(call), client: request.client, cost: cost, messageByteCount: message.byteCount)
+        guard isQueued else {
             reached(.admissionRejected)
             countRejection(of: request, now: now)
             throw .overloaded
@@ -169,14 +179,14 @@ package final class Admission {
         if isRunning(call), let request = running[call.arrayIndex].take() {
             if !Canary.admissionKeepsCharges.isChosen { lanes[request.lane].release(request.charge) }
         } else if waitingCount > 0 {
-            for lane in lanes.indices { lanes[lane].queue.remove(call) }
+            for lane in lanes.indices { lanes[lane].queue.remove(RequestToken(call)) }
         }
     }
 
     // MARK: Waiting requests
 
     /// Admits and returns the next waiting request; nil if there is no room for any.
-    func next() -> FairQueue.Request? {
+    func next() -> WaitingRequest? {
         for lane in lanes.indices where hasRoom(in: lane) {
             guard let request = lanes[lane].queue.next() else { continue }
             start(request.call, in: lane, cost: request.cost)
@@ -189,7 +199,7 @@ package final class Admission {
     func nextExpired(now: UInt64) -> CallID? {
         for lane in lanes.indices {
             guard let request = lanes[lane].queue.oldest, request.deadline <= now else { continue }
-            lanes[lane].queue.remove(request.call)
+            lanes[lane].queue.remove(RequestToken(request.call))
             countRejection(of: request, now: now)
             return request.call
         }
@@ -205,7 +215,7 @@ package final class Admission {
         return deadlines.min() ?? .max
     }
 
-    private func countRejection(of request: FairQueue.Request, now: UInt64) {
+    private func countRejection(of request: WaitingRequest, now: UInt64) {
         rejectedCount += 1
         guard now >= nextReport else { return }
         nextReport = now + Self.reportNanoseconds
@@ -256,7 +266,7 @@ struct UnadmittedRequests {
     ///
     /// - Throws: `overloaded`.
     mutating func add(_ call: CallID, _ method: EtcdMethod, byteCount: Int) throws(EtcdError) {
-        guard byteCount > Admission.callByteCount else { return }
+        guard byteCount > Limits.callByteCount else { return }
         switch method {
         case .lock, .campaign, .proclaim, .leader, .observe, .rangeStream: break
         default: return
@@ -297,7 +307,14 @@ extension EtcdServices {
         }
     }
 
-    /// Returns the name under which a client receives its share.
+    /// Returns the name under which the requester of a read receives its share.
+    func identity(of token: RequestToken) -> String {
+        guard let caller = token.requester == .lock ? locks.caller(token) : token, caller.requester == .call else {
+            return "member"
+        }
+        return identity(of: CallID(caller))
+    }
+
     private func identity(of call: CallID) -> String {
         if case .user(let name, _) = responder.sender(of: call), !name.isEmpty { return "user \(name.text)" }
         if let name = responder.certificateName(of: call), !name.isEmpty { return "certificate \(name.text)" }
