@@ -57,20 +57,24 @@ import Testing
         #expect(try !admit(18, "b") && admission.rejectedCount == 1)
     }
 
-    /// The limit of the queue is 16 calls without a message.
-    @Test func manyClientsCannotExceedTheLimitOfAQueueByMuch() throws {
+    @Test func displacedCallsAreReportedAndCounted() throws {
         try admit(0, "a")
-        func waitingCount(after indexes: Range<UInt32>, messageByteCount: Int) -> Int {
-            let message = Bytes(repeating: 0, count: messageByteCount)
-            for index in indexes {
-                _ = try? unsafe admission.admit(call(index), .range, message.span.bytes, byteCount: 1 << 20, now: 0) {
-                    "\(index)"
-                }
-            }
-            return admission.waitingCount
+        let message = Bytes(repeating: 0, count: 32 * Limits.callByteCount)
+        _ = try unsafe admission.admit(call(1), .range, message.span.bytes, byteCount: 1 << 20, now: 0) { "b" }
+        var displaced: [CallID] = []
+        _ = try admission.admit(
+            call(2), .range, RawSpan(), byteCount: 1 << 20, now: 0, client: { "c" }, displace: { displaced.append($0) })
+        #expect(displaced == [call(1)] && admission.rejectedCount == 1 && admission.waitingCount == 1)
+    }
+
+    @Test func smallRangesThatWaitInTheNodeLeaveRoomForOthers() throws {
+        for index in UInt32(0)...4 {
+            _ = try admission.admit(call(index), .range, RawSpan(), byteCount: 100_000, now: 0) { "a" }
         }
-        #expect(waitingCount(after: 100..<200, messageByteCount: 3 * Limits.callByteCount) == 8)
-        #expect(waitingCount(after: 200..<300, messageByteCount: 0) == 8 + 32)
+        #expect(admission.next() == nil)
+        let cost = admission.runningCost
+        for index: UInt32 in [0, 0, 30] { admission.releaseEstimate(of: call(index)) }
+        #expect(admission.runningCost == cost - 3 * Limits.callByteCount && admission.next()?.call == call(4))
     }
 
     @Test func requestsLeaveTheQueueWhenTheyAreCancelledOrExpire() throws {

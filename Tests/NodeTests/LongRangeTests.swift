@@ -146,7 +146,7 @@ import Testing
     @Test func theClientsOfWaitingRangesTakeTurns() throws {
         let member = try blockedMember()
         let greedy = (0..<10).map { _ in list(member) }
-        member.node.identifyClients { greedy.contains($0) ? "" : "modest" }
+        member.node.whenReadWaits { greedy.contains($0) ? "" : "modest" }
         let modest = list(member)
         for _ in 0..<2 {
             member.release(try #require(member.unsent?.last).response)
@@ -158,10 +158,39 @@ import Testing
     @Test func waitingRangesAreLimitedAndCancelledOnesMakeRoom() throws {
         let member = try blockedMember()
         let end = Bytes(repeating: 255, count: 1 << 20)
-        let tokens = (0..<33).map { _ in list(member) { $0.rangeEnd = end } }
-        #expect(member.node.longRanges.waitingCount == 32 && member.reply(to: tokens[32]) == .failure(.overloaded))
+        let tokens = (0..<17).map { _ in list(member) { $0.rangeEnd = end } }
+        #expect(member.node.longRanges.waitingCount == 16 && member.reply(to: tokens[16]) == .failure(.overloaded))
         for token in tokens { member.node.cancel(token) }
         #expect(member.node.longRanges.waitingCount == 0)
+    }
+
+    /// A list has about 2,000 bytes.
+    @Test func largeRangesDoNotOutgrowTheBudgetTogether() throws {
+        let member = try member {
+            ($0.responses.maxByteCount, $0.responses.pacedByteCount, $0.rangeSlice.byteCount) = (6000, 1800, 1)
+        }
+        let tokens = (0..<4).map { _ in list(member) }
+        member.settle()
+        for token in tokens { #expect(try member.rangeResponse(to: token).kvs.count == Self.keyCount) }
+    }
+
+    @Test func rangeStreamsWaitForTheirJobsWithoutViews() throws {
+        let member = try member()
+        var request = RangeRequest()
+        (request.key, request.rangeEnd, request.serializable) = ([0], [0], true)
+        let (viewCount, tokens) = (member.node.store.openViewCount, (0..<40).map { _ in member.token() })
+        for token in tokens { member.node.rangeStreams.open(request, token) }
+        for _ in 0..<3 { member.pump() }
+        #expect(member.readJobs.count == 4 && member.node.store.openViewCount == viewCount + 4)
+        let delayed = exchange(&member.readJobs, with: [])
+        for token in tokens.dropLast() { member.node.rangeStreams.close(token) }
+        member.put("key 100", [255])
+        member.settle()
+        _ = member.compact(member.node.mvcc.currentRevision)
+        member.settle()
+        member.readJobs = delayed
+        member.settle()
+        #expect(member.reply(to: tokens[39]) == .failure(.compacted) && member.node.rangeStreams.openCount == 0)
     }
 
     @Test func aCancelledRangeDoesNotWaitForItsSecondJob() throws {

@@ -89,7 +89,8 @@ package final class Admission {
     private struct RunningRequest {
         let call: CallID
         let lane: Int
-        let charge: Int
+        var charge: Int
+        let messageByteCount: Int
     }
 
     /// Number of bytes from which on a request that reads them is a list.
@@ -141,37 +142,52 @@ package final class Admission {
 
     /// Returns true if a request may be executed now. Otherwise `next` or `nextExpired` returns it later.
     ///
-    /// - Parameter byteCount: Estimated number of bytes that it reads.
+    /// - Parameters:
+    ///   - byteCount: Estimated number of bytes that it reads.
+    ///   - displace: Receives the waiting calls that lose their place to this request.
     /// - Throws: `overloaded`.
     func admit(
         _ call: CallID, _ method: EtcdMethod, _ message: RawSpan, byteCount: Int, isReadOnlyTxn: Bool = false,
-        now: UInt64, client: () -> String
+        now: UInt64, client: () -> String, displace: (CallID) -> Void = { _ in }
     ) throws(EtcdError) -> Bool {
         // A request that `next` has returned is dispatched a second time.
         if isRunning(call) { return true }
         let cost = Limits.callByteCount + message.byteCount + byteCount
         let lane = Kind(method, byteCount: byteCount, isReadOnlyTxn: isReadOnlyTxn).rawValue
         if hasRoom(in: lane), lanes[lane].queue.isEmpty {
-            start(call, in: lane, cost: cost)
+            start(call, in: lane, cost: cost, messageByteCount: message.byteCount)
             return true
         }
         let request = WaitingRequest(
             call: call, method: method, message: Bytes(copying: message), client: client(), cost: cost,
             deadline: now + Self.maxWaitNanoseconds)
-        let isQueued = lanes[lane].queue.add(
+        let rejected = lanes[lane].queue.add(
             request, RequestToken(call), client: request.client, cost: cost, messageByteCount: message.byteCount)
-        guard isQueued else {
+        for other in rejected {
             reached(.admissionRejected)
-            countRejection(of: request, now: now)
-            throw .overloaded
+            countRejection(of: other, now: now)
+            if other.call == call { throw .overloaded }
+            displace(other.call)
         }
         reached(.admissionQueued)
         return false
     }
 
-    private func start(_ call: CallID, in lane: Int, cost: Int) {
+    private func start(_ call: CallID, in lane: Int, cost: Int, messageByteCount: Int) {
         while running.count <= call.arrayIndex { running.append(nil) }
-        running[call.arrayIndex] = RunningRequest(call: call, lane: lane, charge: lanes[lane].charge(cost))
+        running[call.arrayIndex] = RunningRequest(
+            call: call, lane: lane, charge: lanes[lane].charge(cost), messageByteCount: messageByteCount)
+    }
+
+    /// Releases the estimate of a small range that now waits for `ResponseBudget`. A few hundred such ranges would
+    /// otherwise block the reads of single keys.
+    func releaseEstimate(of call: CallID) {
+        guard isRunning(call), let request = running[call.arrayIndex], request.lane == Kind.read.rawValue else {
+            return
+        }
+        let charge = min(request.charge, Limits.callByteCount + request.messageByteCount)
+        lanes[request.lane].release(request.charge - charge)
+        running[call.arrayIndex]?.charge = charge
     }
 
     /// Handles the end of any call.
@@ -189,7 +205,7 @@ package final class Admission {
     func next() -> WaitingRequest? {
         for lane in lanes.indices where hasRoom(in: lane) {
             guard let request = lanes[lane].queue.next() else { continue }
-            start(request.call, in: lane, cost: request.cost)
+            start(request.call, in: lane, cost: request.cost, messageByteCount: request.message.count)
             return request
         }
         return nil
@@ -294,8 +310,8 @@ extension EtcdServices {
     ) throws(EtcdError) -> Bool {
         let call = CallID(token)
         return try admission.admit(
-            call, method, message, byteCount: byteCount, isReadOnlyTxn: isReadOnlyTxn, now: node.now
-        ) { identity(of: call) }
+            call, method, message, byteCount: byteCount, isReadOnlyTxn: isReadOnlyTxn, now: node.now,
+            client: { identity(of: call) }, displace: { fail($0, .overloaded) })
     }
 
     func executeWaitingRequests() {
@@ -307,14 +323,16 @@ extension EtcdServices {
         }
     }
 
-    /// Returns the name under which the requester of a read receives its share.
-    func identity(of token: RequestToken) -> String {
+    /// Handles a long read that begins to wait in the node. Returns the name under which its client takes turns.
+    func readWaits(_ token: RequestToken) -> String {
+        if token.requester == .call { admission.releaseEstimate(of: CallID(token)) }
         guard let caller = token.requester == .lock ? locks.caller(token) : token, caller.requester == .call else {
             return "member"
         }
         return identity(of: CallID(caller))
     }
 
+    /// Returns the name under which a client receives its share.
     private func identity(of call: CallID) -> String {
         if case .user(let name, _) = responder.sender(of: call), !name.isEmpty { return "user \(name.text)" }
         if let name = responder.certificateName(of: call), !name.isEmpty { return "certificate \(name.text)" }

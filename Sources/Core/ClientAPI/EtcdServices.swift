@@ -81,7 +81,7 @@ package final class EtcdServices: CallHandler {
         snapshots = SnapshotService(node: node, responder: responder)
         locks = LockManager(node: node) { [responder] in responder.sender(of: CallID($0)) }
         observations = ObserveService(locks: locks, responder: responder)
-        node.identifyClients { [weak self] in self?.identity(of: $0) ?? "" }
+        node.whenReadWaits { [weak self] in self?.readWaits($0) ?? "" }
     }
 
     // MARK: Calls

@@ -129,6 +129,12 @@ package struct RangeCursor: ~Copyable, Sendable {
     /// True if the response is known to have at least half of its records.
     package var isHalfDone: Bool { 2 * emittedCount >= maxRecordCount ?? .max }
 
+    /// Memory in bytes of the complete response, estimated from the records so far.
+    package var expectedMemoryByteCount: Int {
+        guard let maxRecordCount, emittedCount > 0, emittedCount < maxRecordCount else { return memoryByteCount }
+        return memoryByteCount / Int(emittedCount) * Int(maxRecordCount)
+    }
+
     /// Reserves memory for the rest of the response, estimated from the number of keys and the size of the records so
     /// far. Growing the buffer in small steps would copy a large response several times.
     mutating func reserveRemainingBytes() {

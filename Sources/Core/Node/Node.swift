@@ -152,8 +152,9 @@ package final class Node {
         for component in components { component.cancel(token) }
     }
 
-    /// Sets the function that names the client of a request in progress. Clients take turns while long reads wait.
-    package func identifyClients(with name: @escaping (RequestToken) -> String) { state.clientName = name }
+    /// Sets the function that is called when a long read begins to wait for others. It returns the name of the read's
+    /// client, because clients take turns.
+    package func whenReadWaits(_ action: @escaping (RequestToken) -> String) { state.readWaits = action }
 
     /// Identifies the sender of a request by its token.
     package func sender(token: Bytes?) -> Sender { users.sender(token: token) }

@@ -62,8 +62,6 @@ package struct RangeJob: Sendable {
     var start: UInt64 = 0
     /// Number of records in the response at which the job ends early.
     var maxRecordCount = Int.max
-    /// True if the range needs more than one job.
-    var isLarge = false
 
     /// Approximate maximum of the bytes that the job adds to the response.
     var maxByteCount: Int { Self.sliceCount * slice.byteCount }

@@ -25,7 +25,7 @@ package final class LongRanges: Component {
 
     /// Limit in bytes of the ranges that wait for their first job. `Admission` underestimates ranges of deleted keys,
     /// which could otherwise take the capacity of the small ranges.
-    private static let maxWaitingByteCount = 32 << 20
+    private static let maxWaitingByteCount = 16 << 20
     /// Maximum number of ranges that are read beyond their first job. More would not finish sooner, but each needs
     /// memory for its response. With only one, all others would wait for the largest.
     private static let maxLargeCount = 4
@@ -34,7 +34,8 @@ package final class LongRanges: Component {
     /// Ranges that wait for their first job, and for their second.
     private var waitingNew = FairQueue<NewRange>(maxByteCount: maxWaitingByteCount)
     private var waitingLarge = FairQueue<RangeJob>()
-    private var largeCount = 0
+    /// The expected memory in bytes of each range that is read beyond its first job.
+    private var large: [RequestToken: Int] = [:]
     /// The ranges after the start of their first job whose requesters wait for the response.
     private var pending: Set<RequestToken> = []
 
@@ -48,9 +49,9 @@ package final class LongRanges: Component {
     /// Continues a range after its first slice.
     func add(_ cursor: consuming RangeCursor, _ range: NewRange) {
         if hasBudget, waitingNew.isEmpty, !canStartLarge { return start(cursor, range) }
-        let isQueued = waitingNew.add(
-            range, range.token, client: state.clientName(range.token), messageByteCount: range.request.encodedByteCount)
-        if !isQueued { state.rejectRange(range.token, .etcd(.overloaded), start: range.start) }
+        let rejected = waitingNew.add(
+            range, range.token, client: state.readWaits(range.token), messageByteCount: range.request.encodedByteCount)
+        for other in rejected { state.rejectRange(other.token, .etcd(.overloaded), start: other.start) }
     }
 
     /// Abandons the range of a client that has gone, at the latest after its current job. Other tokens are ignored.
@@ -64,18 +65,20 @@ package final class LongRanges: Component {
 
     private var canStartNew: Bool { !waitingNew.isEmpty && hasBudget }
 
-    /// If the waiting ranges themselves use the budget, one of them must continue.
+    /// If the waiting ranges themselves use the budget, one of them must continue. Ranges do not run together if they
+    /// would outgrow the budget.
     private var canStartLarge: Bool {
-        !waitingLarge.isEmpty && largeCount < Self.maxLargeCount
-            && (hasBudget || largeCount == 0 && !state.responses.isSending(.ranges))
+        guard !waitingLarge.isEmpty else { return false }
+        if large.isEmpty { return hasBudget || !state.responses.isSending(.ranges) }
+        return hasBudget && large.count < Self.maxLargeCount
+            && large.values.reduce(0, +) <= state.settings.responses.pacedByteCount
     }
 
     var nextDeadline: UInt64 { canStartNew || canStartLarge ? 0 : .max }
 
     func step() {
-        while canStartLarge, var job = waitingLarge.next() {
-            job.isLarge = true
-            largeCount += 1
+        while canStartLarge, let job = waitingLarge.next() {
+            large[job.token] = job.range.cursor.expectedMemoryByteCount
             run(job)
         }
         while canStartNew, let range = waitingNew.next() {
@@ -128,10 +131,10 @@ package final class LongRanges: Component {
                 job.token, cursor.body, outline: cursor.outline, view: job.range.records, pace: .ranges,
                 recordCount: cursor.size.recordCount)
             end(job)
-        } else if job.isLarge {
+        } else if large[job.token] != nil {
             run(job)
         } else if reserve(job, growth: 0) {
-            waitingLarge.add(job, job.token, client: state.clientName(job.token))
+            waitingLarge.add(job, job.token, client: state.readWaits(job.token))
         }
     }
 
@@ -142,7 +145,7 @@ package final class LongRanges: Component {
     }
 
     private func end(_ job: RangeJob) {
-        if job.isLarge { largeCount -= 1 }
+        large[job.token] = nil
         pending.remove(job.token)
     }
 }

@@ -5,7 +5,7 @@ internal import Primitives
 
 /// Range reads whose responses are streamed in chunks (etcd v3.7 `server/etcdserver/v3_server.go`, `RangeStream`). All
 /// chunks are read at the revision of the first. The shell takes chunks as it takes watch messages; one chunk is
-/// prepared ahead.
+/// prepared ahead. A stream waits for its next slice or job without a view, and clients take turns.
 package final class RangeStreams: Component {
     /// A stream whose read revision is known.
     private final class Stream {
@@ -59,8 +59,15 @@ package final class RangeStreams: Component {
     /// Streams whose read revision is not known yet.
     private var waiting: Set<RequestToken> = []
     private var streams: [RequestToken: Stream] = [:]
-    /// Streams with an incomplete chunk, in the order of their last slices. Some may have been closed since.
-    private var active: [RequestToken] = []
+    /// Streams with an incomplete chunk that wait for their next slice, and those for which a slice was not enough.
+    private var active = FairQueue<RequestToken>()
+    private var waitingForJob = FairQueue<RequestToken>()
+    private var jobCount = 0
+
+    /// Maximum number of slices per step, so that many streams do not block the loop.
+    private static let maxSliceCount = 16
+    /// Maximum number of jobs. Each pins a view, and delays the other jobs of its thread.
+    private static let maxJobCount = 4
 
     /// Number of records in the first chunk (etcd v3.7 `server/etcdserver/v3_server.go`, `RangeStream`).
     private static let firstChunkRecordCount = 10
@@ -94,6 +101,8 @@ package final class RangeStreams: Component {
     /// Closes a stream whose client has gone. Unknown streams are ignored.
     package func close(_ token: RequestToken) {
         waiting.remove(token)
+        active.remove(token)
+        waitingForJob.remove(token)
         state.responses.free(token)
         if streams.removeValue(forKey: token) != nil { state.responses.hold(byteCount: 0, on: token) }
     }
@@ -106,7 +115,7 @@ package final class RangeStreams: Component {
         // The caller charges the chunk again when it sends it.
         state.responses.hold(byteCount: 0, on: token)
         let body = stream.takeChunk(maxRequestByteCount: state.settings.maxRequestByteCount)
-        if isLast { close(token) } else { active.append(token) }
+        if isLast { close(token) } else { activate(token) }
         var chunk = EncodedResponse(revision: stream.cursor.headerRevision, body: body)
         chunk.hasHeader = isLast
         return (chunk, isLast)
@@ -125,26 +134,32 @@ package final class RangeStreams: Component {
             unsorted.sortTarget = .key
             let cursor = try state.mvcc.openRange(unsorted)
             streams[token] = Stream(cursor, sorted: request.sortTarget == .key ? nil : request)
-            active.append(token)
+            activate(token)
         } catch {
             fail(token, error)
         }
     }
 
-    var nextDeadline: UInt64 { active.isEmpty ? .max : 0 }
+    private func activate(_ token: RequestToken) { active.add(token, token, client: state.readWaits(token)) }
 
-    /// Advances each incomplete chunk by one slice, and continues it in a job if that is not enough.
+    private var canStartJob: Bool { !waitingForJob.isEmpty && jobCount < Self.maxJobCount }
+
+    var nextDeadline: UInt64 { canStartJob || !active.isEmpty ? 0 : .max }
+
+    /// Advances incomplete chunks by one slice each, and continues them in jobs if that is not enough.
     func step() {
-        guard !active.isEmpty else { return }
-        let tokens = active
-        active = []
-        for token in tokens {
-            guard let stream = streams[token] else { continue }
-            do throws(MVCCError) {
-                try advance(stream, token)
-            } catch {
-                fail(token, error)
-            }
+        for _ in 0..<min(active.count, Self.maxSliceCount) {
+            if let token = active.next() { proceed(token, with: advance) }
+        }
+        while canStartJob, let token = waitingForJob.next() { proceed(token, with: startJob) }
+    }
+
+    private func proceed(_ token: RequestToken, with action: (Stream, RequestToken) throws(MVCCError) -> Void) {
+        guard let stream = streams[token] else { unreachable("only open streams are queued") }
+        do {
+            try action(stream, token)
+        } catch {
+            fail(token, error)
         }
     }
 
@@ -155,7 +170,7 @@ package final class RangeStreams: Component {
         if !isDone, budget.recordCount > 0 { isDone = try state.mvcc.step(&stream.cursor, budget: budget) }
         if isDone, let sorted = stream.takeSortedRequest() {
             stream.cursor = try state.mvcc.openRange(sorted)
-            active.append(token)
+            activate(token)
             return
         }
         stream.isChunkReady = isDone || stream.remainingRecordCount <= 0
@@ -168,11 +183,16 @@ package final class RangeStreams: Component {
             throw .etcd(error)
         }
         if stream.isChunkReady { return announceChunk(stream, token) }
-        let range = state.mvcc.pin(stream.cursor.take())
-        state.emit(
-            .read(
-                .rangeChunk(RangeJob(token: token, range: range, slice: budget, maxRecordCount: stream.maxRecordCount)))
-        )
+        waitingForJob.add(token, token, client: state.readWaits(token))
+    }
+
+    private func startJob(_ stream: Stream, _ token: RequestToken) throws(MVCCError) {
+        guard stream.cursor.revision >= state.mvcc.compactedRevision else { throw .etcd(.compacted) }
+        let job = RangeJob(
+            token: token, range: state.mvcc.pin(stream.cursor.take()), slice: state.settings.rangeSlice,
+            maxRecordCount: stream.maxRecordCount)
+        jobCount += 1
+        state.emit(.read(.rangeChunk(job)))
     }
 
     private func announceChunk(_ stream: Stream, _ token: RequestToken) {
@@ -183,11 +203,12 @@ package final class RangeStreams: Component {
 
     /// Continues a stream after a job. The view is released, because the client may take any time to read the chunk.
     func read(_ job: RangeJob, _ error: MVCCError?) {
+        jobCount -= 1
         state.mvcc.release(job.range)
         guard let stream = streams[job.token] else { return }
         if let error { return fail(job.token, error) }
         stream.cursor = job.range.cursor.take()
-        active.append(job.token)
+        activate(job.token)
     }
 
     private func fail(_ token: RequestToken, _ error: MVCCError) {
