@@ -114,7 +114,8 @@ package struct FairQueue<Request> {
     private func lastOfLargestClient(above minByteCount: Int) -> Key? {
         // The number decides between equal clients, because the order of a dictionary differs between runs.
         func rank(_ client: Client) -> (Int, Int) { (client.byteCount, client.line.keys.last?.number ?? 0) }
-        return clients.values.lazy.filter { $0.byteCount > minByteCount }.max { rank($0) < rank($1) }?.line.keys.last
+        guard let largest = clients.values.max(by: { rank($0) < rank($1) }) else { return nil }
+        return largest.byteCount > minByteCount ? largest.line.keys.last : nil
     }
 
     private mutating func insert(_ entry: Entry, _ token: RequestToken) {

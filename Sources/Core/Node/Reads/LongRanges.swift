@@ -34,8 +34,8 @@ package final class LongRanges: Component {
     /// Ranges that wait for their first job, and for their second.
     private var waitingNew = FairQueue<NewRange>(maxByteCount: maxWaitingByteCount)
     private var waitingLarge = FairQueue<RangeJob>()
-    /// The expected memory in bytes of each range that is read beyond its first job.
-    private var large: [RequestToken: Int] = [:]
+    /// The ranges that are read beyond their first job, with the expected memory of their responses.
+    private var large: [(token: RequestToken, byteCount: Int)] = []
     /// The ranges after the start of their first job whose requesters wait for the response.
     private var pending: Set<RequestToken> = []
 
@@ -71,14 +71,14 @@ package final class LongRanges: Component {
         guard !waitingLarge.isEmpty else { return false }
         if large.isEmpty { return hasBudget || !state.responses.isSending(.ranges) }
         return hasBudget && large.count < Self.maxLargeCount
-            && large.values.reduce(0, +) <= state.settings.responses.pacedByteCount
+            && large.reduce(0) { $0 + $1.byteCount } <= state.settings.responses.pacedByteCount
     }
 
     var nextDeadline: UInt64 { canStartNew || canStartLarge ? 0 : .max }
 
     func step() {
         while canStartLarge, let job = waitingLarge.next() {
-            large[job.token] = job.range.cursor.expectedMemoryByteCount
+            large.append((job.token, job.range.cursor.expectedMemoryByteCount))
             run(job)
         }
         while canStartNew, let range = waitingNew.next() {
@@ -131,7 +131,7 @@ package final class LongRanges: Component {
                 job.token, cursor.body, outline: cursor.outline, view: job.range.records, pace: .ranges,
                 recordCount: cursor.size.recordCount)
             end(job)
-        } else if large[job.token] != nil {
+        } else if large.contains(where: { $0.token == job.token }) {
             run(job)
         } else if reserve(job, growth: 0) {
             waitingLarge.add(job, job.token, client: state.readWaits(job.token))
@@ -145,7 +145,7 @@ package final class LongRanges: Component {
     }
 
     private func end(_ job: RangeJob) {
-        large[job.token] = nil
+        large.removeAll { $0.token == job.token }
         pending.remove(job.token)
     }
 }
