@@ -32,6 +32,16 @@ import Testing
         #expect(queue.take(9) == [0, 16, 1, 18, 2, 3])
     }
 
+    @Test func aCancelledRequestGivesItsClientNoAdvantage() {
+        var queue = Queue()
+        queue.queue.add(0, RequestToken(rawValue: 0), client: "a", cost: 1000)
+        queue.add(1..<5, "a")
+        queue.add(10..<20, "b")
+        #expect(queue.take(6) == Array(10..<16))
+        queue.cancel([0])
+        #expect(queue.take(4) == [1, 16, 2, 17])
+    }
+
     @Test func aTokenThatIsUsedAgainGetsANewTurn() {
         var queue = Queue()
         queue.add(0..<5, "a")

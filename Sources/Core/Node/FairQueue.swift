@@ -55,8 +55,6 @@ package struct FairQueue<Request> {
 
     /// A client with waiting requests.
     private struct Client {
-        /// The virtual time at which its first request would start. A cancelled request does not advance the time.
-        var start: Int
         var line = Line()
         /// Memory of its requests in bytes.
         var byteCount = 0
@@ -121,7 +119,7 @@ package struct FairQueue<Request> {
     private mutating func insert(_ entry: Entry, _ token: RequestToken) {
         assertAlways(entries.updateValue(entry, forKey: token) == nil, "a token has one waiting request")
         let key = Key(token: token, number: entry.number)
-        var client = clients.removeValue(forKey: entry.client) ?? Client(start: virtualTime)
+        var client = clients.removeValue(forKey: entry.client) ?? Client()
         client.line.append(key)
         if client.byteCount == 0 { scheduleFirst(of: client) }
         client.byteCount += entry.byteCount
@@ -131,9 +129,11 @@ package struct FairQueue<Request> {
         byteCount += entry.byteCount
     }
 
+    /// A request is timed from the moment when it becomes the first of its client. Cancelled requests therefore neither
+    /// delay their client nor give it an advantage.
     private mutating func scheduleFirst(of client: Client) {
         guard let key = client.line.keys.first, let entry = entries[key.token] else { return }
-        turns.insert(Turn(finish: client.start + entry.cost, key: key))
+        turns.insert(Turn(finish: virtualTime + entry.cost, key: key))
     }
 
     // MARK: Removing
@@ -141,9 +141,9 @@ package struct FairQueue<Request> {
     /// Removes and returns the request whose turn it is.
     package mutating func next() -> Request? {
         while let turn = turns.popMin() {
-            guard isWaiting(turn.key), let entry = entries[turn.key.token] else { continue }
-            virtualTime = max(virtualTime, turn.finish)
-            clients[entry.client]?.start = turn.finish
+            guard isWaiting(turn.key) else { continue }
+            assertAlways(turn.finish >= virtualTime, "the virtual time never decreases")
+            virtualTime = turn.finish
             return remove(turn.key.token)
         }
         assertAlways(entries.isEmpty, "every waiting client has a turn")
