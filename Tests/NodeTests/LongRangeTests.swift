@@ -193,6 +193,18 @@ import Testing
         #expect(member.reply(to: tokens[39]) == .failure(.compacted) && member.node.rangeStreams.openCount == 0)
     }
 
+    /// The filter leaves almost no memory to charge.
+    @Test func onlyAFewRangesKeepTheirViewsAfterTheirFirstJob() throws {
+        let member = try member()
+        let (viewCount, revision) = (member.node.store.openViewCount, member.node.mvcc.currentRevision)
+        let tokens = (0..<40).map { _ in list(member) { $0.minModRevision = revision } }
+        for _ in tokens { member.runReader() }
+        #expect(member.node.longRanges.waitingCount == 36 && member.node.store.openViewCount == viewCount + 4 + 16)
+        member.settle()
+        for token in tokens { #expect(try member.rangeResponse(to: token).kvs.map(\.modRevision) == [revision]) }
+        #expect(member.node.store.openViewCount == viewCount)
+    }
+
     @Test func aCancelledRangeDoesNotWaitForItsSecondJob() throws {
         let member = try member()
         let tokens = (0..<5).map { _ in list(member) }

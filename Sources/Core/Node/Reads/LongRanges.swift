@@ -10,12 +10,12 @@ internal import Store
 /// waiting ──> first job ──> waiting ──> further jobs ──> response
 ///                 └─────────────────────────────────────────┘
 /// ```
-/// Ranges wait while earlier ones use their part of `ResponseBudget`, and their clients take turns. A range waits for
-/// its first job without a view, and then starts again. Long records are lent to a response, so its view stays pinned
-/// until it is sent.
+/// Ranges wait while earlier ones use their part of `ResponseBudget`, and their clients take turns. Only a few waiting
+/// ranges keep their view and their partial response; the others start again. Long records are lent to a response, so
+/// its view stays pinned until it is sent.
 package final class LongRanges: Component {
-    /// A range before its first job.
-    struct NewRange {
+    /// All that a range needs to start.
+    struct Read {
         let request: RangeRequest
         let sender: Sender
         let token: RequestToken
@@ -23,7 +23,18 @@ package final class LongRanges: Component {
         let start: UInt64
     }
 
-    /// Limit in bytes of the ranges that wait for their first job. `Admission` underestimates ranges of deleted keys,
+    /// A range that waits after its first job.
+    private struct LargeRead {
+        let read: Read
+        /// Expected memory of its response in bytes.
+        let byteCount: Int
+        /// Nil if the range starts again.
+        let job: RangeJob?
+    }
+
+    /// Number of ranges that wait after their first job, from which on further ones release their views.
+    private static let maxPinnedCount = 16
+    /// Limit in bytes of the requests in each queue. `Admission` underestimates ranges with filters or of deleted keys,
     /// which could otherwise take the capacity of the small ranges.
     private static let maxWaitingByteCount = 16 << 20
     /// Maximum number of ranges that are read beyond their first job. More would not finish sooner, but each needs
@@ -32,12 +43,12 @@ package final class LongRanges: Component {
 
     private let state: NodeState
     /// Ranges that wait for their first job, and for their second.
-    private var waitingNew = FairQueue<NewRange>(maxByteCount: maxWaitingByteCount)
-    private var waitingLarge = FairQueue<RangeJob>()
+    private var waitingNew = FairQueue<Read>(maxByteCount: maxWaitingByteCount)
+    private var waitingLarge = FairQueue<LargeRead>(maxByteCount: maxWaitingByteCount)
     /// The ranges that are read beyond their first job, with the expected memory of their responses.
     private var large: [(token: RequestToken, byteCount: Int)] = []
-    /// The ranges after the start of their first job whose requesters wait for the response.
-    private var pending: Set<RequestToken> = []
+    /// The ranges with a view whose requesters wait for the response.
+    private var pending: [RequestToken: Read] = [:]
 
     init(_ state: NodeState) {
         self.state = state
@@ -47,18 +58,20 @@ package final class LongRanges: Component {
     private var hasBudget: Bool { state.responses.hasRoom(.ranges) }
 
     /// Continues a range after its first slice.
-    func add(_ cursor: consuming RangeCursor, _ range: NewRange) {
-        if hasBudget, waitingNew.isEmpty, !canStartLarge { return start(cursor, range) }
+    func add(_ cursor: consuming RangeCursor, _ read: Read) {
+        if hasBudget, waitingNew.isEmpty, !canStartLarge { return start(cursor, read) }
         let rejected = waitingNew.add(
-            range, range.token, client: state.readWaits(range.token), messageByteCount: range.request.encodedByteCount)
-        for other in rejected { state.rejectRange(other.token, .etcd(.overloaded), start: other.start) }
+            read, read.token, client: state.readWaits(read.token), messageByteCount: read.request.encodedByteCount)
+        for other in rejected { reject(other) }
     }
+
+    private func reject(_ read: Read) { state.rejectRange(read.token, .etcd(.overloaded), start: read.start) }
 
     /// Abandons the range of a client that has gone, at the latest after its current job. Other tokens are ignored.
     func cancel(_ token: RequestToken) {
         waitingNew.remove(token)
-        pending.remove(token)
-        if let job = waitingLarge.remove(token) { abandon(job) }
+        pending[token] = nil
+        if let job = waitingLarge.remove(token)?.job { abandon(job) }
     }
 
     // MARK: Jobs
@@ -77,26 +90,29 @@ package final class LongRanges: Component {
     var nextDeadline: UInt64 { canStartNew || canStartLarge ? 0 : .max }
 
     func step() {
-        while canStartLarge, let job = waitingLarge.next() {
-            large.append((job.token, job.range.cursor.expectedMemoryByteCount))
-            run(job)
+        while canStartLarge, let next = waitingLarge.next() {
+            large.append((next.read.token, next.byteCount))
+            if let job = next.job { run(job) } else { restart(next.read) }
         }
-        while canStartNew, let range = waitingNew.next() {
-            reached(.nodeLongRangeRestarted)
-            do throws(MVCCError) {
-                try state.checkRead(.range(range.request), range.sender)
-                start(try state.mvcc.openRange(range.request), range)
-            } catch {
-                state.rejectRange(range.token, error, start: range.start)
-            }
+        while canStartNew, let read = waitingNew.next() { restart(read) }
+    }
+
+    private func restart(_ read: Read) {
+        reached(.nodeLongRangeRestarted)
+        do throws(MVCCError) {
+            try state.checkRead(.range(read.request), read.sender)
+            start(try state.mvcc.openRange(read.request), read)
+        } catch {
+            state.rejectRange(read.token, error, start: read.start)
+            end(read.token)
         }
     }
 
-    private func start(_ cursor: consuming RangeCursor, _ range: NewRange) {
+    private func start(_ cursor: consuming RangeCursor, _ read: Read) {
         let pinned = state.mvcc.pin(cursor)
-        pinned.lender.minByteCount = state.responses.lendingByteCount(for: range.token)
-        pending.insert(range.token)
-        run(RangeJob(token: range.token, range: pinned, slice: state.settings.rangeSlice, start: range.start))
+        pinned.lender.minByteCount = state.responses.lendingByteCount(for: read.token)
+        pending[read.token] = read
+        run(RangeJob(token: read.token, range: pinned, slice: state.settings.rangeSlice, start: read.start))
     }
 
     private func run(_ job: RangeJob) {
@@ -105,7 +121,7 @@ package final class LongRanges: Component {
 
     /// Reserves a range's memory so far and some further bytes. Returns false if the range has ended instead.
     private func reserve(_ job: RangeJob, growth: Int) -> Bool {
-        guard pending.contains(job.token) else {
+        guard pending[job.token] != nil else {
             abandon(job)
             return false
         }
@@ -130,23 +146,36 @@ package final class LongRanges: Component {
             state.responses.respond(
                 job.token, cursor.body, outline: cursor.outline, view: job.range.records, pace: .ranges,
                 recordCount: cursor.size.recordCount)
-            end(job)
+            end(job.token)
         } else if large.contains(where: { $0.token == job.token }) {
             run(job)
-        } else if reserve(job, growth: 0) {
-            waitingLarge.add(job, job.token, client: state.readWaits(job.token))
+        } else if reserve(job, growth: 0), let read = pending[job.token] {
+            wait(read, job)
+        }
+    }
+
+    private func wait(_ read: Read, _ job: RangeJob) {
+        let next = LargeRead(
+            read: read, byteCount: job.range.cursor.expectedMemoryByteCount,
+            job: waitingLarge.count < Self.maxPinnedCount ? job : nil)
+        if next.job == nil { abandon(job) }
+        let rejected = waitingLarge.add(
+            next, read.token, client: state.readWaits(read.token), messageByteCount: read.request.encodedByteCount)
+        for other in rejected {
+            reject(other.read)
+            if let job = other.job { abandon(job) }
         }
     }
 
     private func abandon(_ job: RangeJob) {
         state.responses.free(job.token)
         state.mvcc.release(job.range)
-        end(job)
+        end(job.token)
     }
 
-    private func end(_ job: RangeJob) {
-        large.removeAll { $0.token == job.token }
-        pending.remove(job.token)
+    private func end(_ token: RequestToken) {
+        large.removeAll { $0.token == token }
+        pending[token] = nil
     }
 }
 
