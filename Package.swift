@@ -75,7 +75,7 @@ func tests() -> [Target] {
         tests(of: "PeerTransport", use: "SimulatedPlatform AllocationCounting RawSockets"),
         tests(of: "Server", use: "SimulatedPlatform"),
         tests(of: "martlet", use: "RawSockets"),
-        tests(of: "SimulatedPlatform"),
+        tests(of: "SimulatedPlatform", use: "AllocationCounting"),
         tests(of: "Simulation"),
         tests(of: "martlet-sim"),
         tests(of: "martlet-bench"),

@@ -1,3 +1,4 @@
+import AllocationCounting
 import Environment
 import Glibc
 import Primitives
@@ -66,6 +67,7 @@ func diskError(_ body: () throws(DiskError) -> Void) -> DiskError.Kind? {
     }
 
     @Test func aLargeAllocatedFileUsesNoMemory() throws {
+        let before = allocated_byte_count()
         for number in 0..<200 {
             let file = try disk.open("/\(number).wal", .createNew)
             try file.allocate(byteCount: 64_000_000)
@@ -74,9 +76,7 @@ func diskError(_ body: () throws(DiskError) -> Void) -> DiskError.Kind? {
             #expect(try file.read(at: 63_999_999, count: 2) == [0])
         }
         #expect(disk.usedByteCount == 200 * 64_000_000)
-        var usage = rusage()
-        getrusage(__rusage_who_t(RUSAGE_SELF.rawValue), &usage)
-        #expect(usage.ru_maxrss < 1_000_000)
+        #expect(allocated_byte_count() - before < 64_000_000)
     }
 
     @Test func openModes() throws {
