@@ -130,9 +130,12 @@ package struct RangeCursor: ~Copyable, Sendable {
     package var isHalfDone: Bool { 2 * emittedCount >= maxRecordCount ?? .max }
 
     /// Memory in bytes of the complete response, estimated from the records so far.
-    package var expectedMemoryByteCount: Int {
-        guard let maxRecordCount, emittedCount > 0, emittedCount < maxRecordCount else { return memoryByteCount }
-        return memoryByteCount / Int(emittedCount) * Int(maxRecordCount)
+    package var expectedMemoryByteCount: Int { extrapolated(memoryByteCount) ?? memoryByteCount }
+
+    /// Scales a size of the records so far to all records; nil if their number is unknown, or if none or all are read.
+    private func extrapolated(_ byteCount: Int) -> Int? {
+        guard let maxRecordCount, emittedCount > 0, emittedCount < maxRecordCount else { return nil }
+        return byteCount / Int(emittedCount) * Int(maxRecordCount)
     }
 
     /// Reserves memory for the rest of the response, estimated from the number of keys and the size of the records so
@@ -140,8 +143,7 @@ package struct RangeCursor: ~Copyable, Sendable {
     mutating func reserveRemainingBytes() {
         // A slice may exceed its budget by one record.
         let hasRoomForSlice = body.copied.capacity - body.copied.count > 2 * RangeBudget.slice.byteCount
-        guard !hasRoomForSlice, let maxRecordCount, emittedCount > 0, emittedCount < maxRecordCount else { return }
-        let expectedByteCount = body.copied.count / Int(emittedCount) * Int(maxRecordCount)
+        guard !hasRoomForSlice, let expectedByteCount = extrapolated(body.copied.count) else { return }
         // Later records may be much shorter. Memory that is reserved but never written costs only address space.
         let byteCount = min(expectedByteCount + expectedByteCount / 8, body.copied.count * Self.maxGrowthFactor)
         if byteCount > body.copied.capacity { body.copied.reserveCapacity(byteCount) }
