@@ -67,11 +67,16 @@ import Testing
     @Test(arguments: UInt64(1)...20) func everyRequestLeavesOnceAndInTheOrderOfItsClient(seed: UInt64) {
         var (queue, entropy) = (Queue(), SeededEntropy(seed: seed))
         func random(below limit: Int) -> Int { Int.random(in: 0..<limit, using: &entropy) }
-        var waiting: [(number: UInt64, client: Int)] = []
+        var waiting: [(number: UInt64, client: Int, size: Int)] = []
         for number in UInt64(0)..<2000 {
-            let client = random(below: 12)
-            waiting.append((number, client))
-            var left = queue.add(number..<number + 1, "\(client)", size: 1 + random(below: 4))
+            let (client, size) = (random(below: 12), 1 + random(below: 4))
+            var left = queue.add(number..<number + 1, "\(client)", size: size)
+            if let victim = waiting.first(where: { $0.number == left.first }) {
+                let sizes = Dictionary(waiting.map { ($0.client, $0.size) }, uniquingKeysWith: +)
+                #expect(sizes[victim.client] == sizes.values.max())
+                #expect(waiting.last { $0.client == victim.client }?.number == victim.number)
+            }
+            waiting.append((number, client, size))
             if random(below: 3) == 0, let next = queue.take(1).first {
                 let owner = waiting.first { $0.number == next }?.client
                 #expect(waiting.first { $0.client == owner && !left.contains($0.number) }?.number == next)

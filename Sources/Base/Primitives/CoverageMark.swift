@@ -187,6 +187,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case admissionQueued
     /// A full queue accepted a request, because its client had less than an equal share.
     case admissionQueuedBelowShare
+    /// A request displaced a waiting request of a larger client.
+    case admissionDisplaced
     /// A request was rejected, because its client had filled the queue.
     case admissionRejected
     /// A response was rejected, because it alone would need too much memory.

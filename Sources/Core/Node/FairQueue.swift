@@ -22,16 +22,18 @@ package struct FairQueue<Request> {
         let number: Int
     }
 
-    private struct Turn: Comparable {
-        /// The virtual time at which the request would end if all clients were served at once.
-        let finish: Int
+    /// A request in a heap. The order of arrival decides between equal values.
+    private struct Rank: Comparable {
+        let value: Int
         let key: Key
 
-        static func < (left: Turn, right: Turn) -> Bool {
-            (left.finish, left.key.number) < (right.finish, right.key.number)
+        static func < (left: Rank, right: Rank) -> Bool {
+            (left.value, left.key.number) < (right.value, right.key.number)
         }
 
-        static func == (left: Turn, right: Turn) -> Bool { left.key.number == right.key.number }
+        static func == (left: Rank, right: Rank) -> Bool {
+            (left.value, left.key.number) == (right.value, right.key.number)
+        }
     }
 
     /// Requests in the order of arrival. Only the first and the last request are certain to be waiting.
@@ -58,13 +60,17 @@ package struct FairQueue<Request> {
         var line = Line()
         /// Memory of its requests in bytes.
         var byteCount = 0
+
+        var size: Rank? { line.keys.last.map { Rank(value: byteCount, key: $0) } }
     }
 
     private let maxByteCount: Int
     private var entries: [RequestToken: Entry] = [:]
     private var clients: [String: Client] = [:]
-    /// The first request of each client, and some removed requests.
-    private var turns = Heap<Turn>()
+    /// The first request of each client, by the virtual time at which it would end if all clients were served at once.
+    private var turns = Heap<Rank>()
+    /// The last request of each client, by the client's memory. Both heaps also contain outdated elements.
+    private var sizes = Heap<Rank>()
     private var arrivals = Line()
     private var virtualTime = 0
     private var addedCount = 0
@@ -103,17 +109,28 @@ package struct FairQueue<Request> {
         while byteCount / 2 >= maxByteCount {
             guard let last = lastOfLargestClient(above: ownByteCount + entry.byteCount), let victim = remove(last.token)
             else { return displaced + [request] }
+            reached(.admissionDisplaced)
             displaced.append(victim)
         }
         insert(entry, token)
         return displaced
     }
 
-    private func lastOfLargestClient(above minByteCount: Int) -> Key? {
-        // The number decides between equal clients, because the order of a dictionary differs between runs.
-        func rank(_ client: Client) -> (Int, Int) { (client.byteCount, client.line.keys.last?.number ?? 0) }
-        guard let largest = clients.values.max(by: { rank($0) < rank($1) }) else { return nil }
-        return largest.byteCount > minByteCount ? largest.line.keys.last : nil
+    private mutating func lastOfLargestClient(above minByteCount: Int) -> Key? {
+        while let size = sizes.max, size.value > minByteCount {
+            if let entry = entries[size.key.token], clients[entry.client]?.size == size { return size.key }
+            sizes.removeMax()
+        }
+        return nil
+    }
+
+    /// Puts a changed client back, unless it has no requests.
+    private mutating func store(_ client: Client, name: String) {
+        if let size = client.size {
+            clients[name] = client
+            sizes.insert(size)
+        }
+        if sizes.count > 2 * clients.count { sizes = Heap(clients.values.compactMap(\.size)) }
     }
 
     private mutating func insert(_ entry: Entry, _ token: RequestToken) {
@@ -123,7 +140,7 @@ package struct FairQueue<Request> {
         client.line.append(key)
         if client.byteCount == 0 { scheduleFirst(of: client) }
         client.byteCount += entry.byteCount
-        clients[entry.client] = client
+        store(client, name: entry.client)
         arrivals.append(key)
         addedCount += 1
         byteCount += entry.byteCount
@@ -133,7 +150,7 @@ package struct FairQueue<Request> {
     /// delay their client nor give it an advantage.
     private mutating func scheduleFirst(of client: Client) {
         guard let key = client.line.keys.first, let entry = entries[key.token] else { return }
-        turns.insert(Turn(finish: virtualTime + entry.cost, key: key))
+        turns.insert(Rank(value: virtualTime + entry.cost, key: key))
     }
 
     // MARK: Removing
@@ -142,8 +159,8 @@ package struct FairQueue<Request> {
     package mutating func next() -> Request? {
         while let turn = turns.popMin() {
             guard isWaiting(turn.key) else { continue }
-            assertAlways(turn.finish >= virtualTime, "the virtual time never decreases")
-            virtualTime = turn.finish
+            assertAlways(turn.value >= virtualTime, "the virtual time never decreases")
+            virtualTime = turn.value
             return remove(turn.key.token)
         }
         assertAlways(entries.isEmpty, "every waiting client has a turn")
@@ -159,7 +176,7 @@ package struct FairQueue<Request> {
         client.line.trim(isWaiting: isWaiting)
         client.byteCount -= entry.byteCount
         if wasFirst { scheduleFirst(of: client) }
-        if client.byteCount > 0 { clients[entry.client] = client }
+        store(client, name: entry.client)
         arrivals.trim { [entries] in entries[$0.token]?.number == $0.number }
         byteCount -= entry.byteCount
         if turns.count > 2 * clients.count { turns = Heap(turns.unordered.filter { isWaiting($0.key) }) }
