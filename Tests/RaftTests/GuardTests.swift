@@ -79,6 +79,22 @@ import Testing
         #expect(raft.role == .leader)
     }
 
+    @Test func onlyASoleVoterThatKnowsItsCommitIndexReadsImmediately() {
+        var raft = member(terms: [1, 1], commit: 1)
+        var configuration = ConfState()
+        (configuration.voters, configuration.learners) = ([1], [2])
+        raft.adopt(configuration)
+        #expect(raft.immediateReadIndex == nil)
+        raft.campaign()
+        raft.synced(raft.takeEffects().mark)
+        #expect(raft.role == .leader && raft.immediateReadIndex == nil)
+        raft.synced(raft.takeEffects().mark)
+        #expect(raft.immediateReadIndex == LogIndex(3))
+        (configuration.voters, configuration.learners) = ([1, 2], [])
+        raft.adopt(configuration)
+        #expect(raft.role == .leader && raft.immediateReadIndex == nil)
+    }
+
     /// The member receives a late response to a message from its earlier leadership. The response does not mean that
     /// the follower's log is empty, so the leader must not reset its progress or send a snapshot.
     @Test func aResponseToAnEarlierLeadershipDoesNotResetProgress() throws {

@@ -1,5 +1,5 @@
 internal import EtcdMessages
-internal import Primitives
+package import Primitives
 
 /// Linearizable reads (thesis, section 6.4; etcd's "ReadOnlySafe").
 extension Raft {
@@ -21,6 +21,11 @@ extension Raft {
         default:
             throw .noLeader
         }
+    }
+
+    /// The read index if this member is the sole voter, which needs no confirmation; nil if `readIndex` is necessary.
+    package var immediateReadIndex: LogIndex? {
+        role == .leader && tracker.isSoleVoter(id) && knowsCommitIndex ? log.committedIndex : nil
     }
 
     /// Handles a peer's read request. A follower forwards it to the leader, which responds directly to the requester.
@@ -48,12 +53,14 @@ extension Raft {
         effects.readStates.append(ReadState(index: LogIndex(response.index), context: context))
     }
 
-    /// Whether a round can start for the new read requests. Until an entry of its own term is committed, a leader does
-    /// not know the commit index (thesis, section 6.4, step 1).
-    var canStartReadRound: Bool {
-        if Canary.readIndexBeforeOwnEntry.isChosen { return role == .leader && reads.hasNew }
-        return role == .leader && reads.hasNew && firstIndexOfTerm > .zero && log.committedIndex >= firstIndexOfTerm
+    /// Until an entry of its own term is committed, a leader does not know the commit index (thesis, section 6.4, step
+    /// 1).
+    private var knowsCommitIndex: Bool {
+        firstIndexOfTerm > .zero && log.committedIndex >= firstIndexOfTerm || Canary.readIndexBeforeOwnEntry.isChosen
     }
+
+    /// Whether a round can start for the new read requests.
+    var canStartReadRound: Bool { role == .leader && reads.hasNew && knowsCommitIndex }
 
     /// Starts one heartbeat round for all new read requests. A sole voter confirms them without a round.
     mutating func startReadRound() {

@@ -121,6 +121,7 @@ package struct LeaseClock {
     /// the next leader would give the lease only the remaining time of the checkpoint.
     ///
     /// - Returns: 0 for a checkpoint of an earlier term; nil if there is no checkpoint.
+    @inline(__always)
     package func checkpointToReset(_ lease: Lease, at index: Int) -> UInt64? {
         lastCheckpoints[index] ?? (lease.checkpointedTTLSeconds > 0 ? 0 : nil)
     }

@@ -67,6 +67,7 @@ struct PendingReads {
     /// read index.
     static let maxReadyCount = 128
 
+    var isEmpty: Bool { readsByKey.isEmpty }
     var isReadIndexRequested: Bool { !contexts.isEmpty }
 
     /// Whether reads have arrived and no request is pending.

@@ -84,6 +84,9 @@ package final class Reads: Component {
     }
 
     private func add(_ read: PendingReads.Read, for token: RequestToken?, deadline: UInt64) {
+        if pending.isEmpty, let index = state.raft.immediateReadIndex, index <= state.raft.log.appliedIndex {
+            return start(read)
+        }
         pending.add(read, for: token, deadline: deadline)
         // A backlog continues once per step.
         if !pending.hasBacklog { startReads() }
@@ -93,12 +96,14 @@ package final class Reads: Component {
     private func startReads() {
         // Without a leader, the reads keep waiting.
         if pending.needsReadIndex { try? requestReadIndex() }
-        for read in pending.takeReady(appliedIndex: state.raft.log.appliedIndex) {
-            switch read {
-            case .range(let request, let sender, let token): start(request, from: sender, token)
-            case .txn(let request, let sender, let token): txns.execute(request, from: sender, token)
-            case .other(let completion): completion(.success(()))
-            }
+        for read in pending.takeReady(appliedIndex: state.raft.log.appliedIndex) { start(read) }
+    }
+
+    private func start(_ read: PendingReads.Read) {
+        switch read {
+        case .range(let request, let sender, let token): start(request, from: sender, token)
+        case .txn(let request, let sender, let token): txns.execute(request, from: sender, token)
+        case .other(let completion): completion(.success(()))
         }
     }
 
