@@ -146,7 +146,7 @@ import Testing
     @Test func theClientsOfWaitingRangesTakeTurns() throws {
         let member = try blockedMember()
         let greedy = (0..<10).map { _ in list(member) }
-        member.node.whenReadWaits { greedy.contains($0) ? "" : "modest" }
+        member.node.nameClients { greedy.contains($0) ? "" : "modest" }
         let modest = list(member)
         for _ in 0..<2 {
             member.release(try #require(member.unsent?.last).response)

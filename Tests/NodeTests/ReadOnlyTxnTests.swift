@@ -50,7 +50,7 @@ import Testing
     @Test func theClientsOfWaitingTransactionsTakeTurns() throws {
         let member = try member()
         let greedy = (0..<10).map { _ in start(member) }
-        member.node.whenReadWaits { greedy.contains($0) ? "" : "modest" }
+        member.node.nameClients { greedy.contains($0) ? "" : "modest" }
         let modest = start(member)
         member.settle()
         let order = member.replies.suffix(11).map(\.token)

@@ -118,6 +118,7 @@ final class TestMember {
                     ))
                 released.append(response)
             case .discardResponses(let token): discarded.append(token)
+            case .rangeWaits: break
             case .streamReady(let token): readyStreams.append(token)
             case .snapshotOpened(let token, let snapshot): snapshots.append((token, snapshot))
             case .snapshotChunk(let token, let result): chunks.append((token, result))

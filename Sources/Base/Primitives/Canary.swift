@@ -163,6 +163,10 @@
     case proposalsExceedLimit
     /// A queue that one client has filled also rejects the others.
     case fullQueueRejectsAll
+    /// Long ranges continue in the order of their arrival, whichever client has sent them.
+    case rangesIgnoreTurns
+    /// Any number of long ranges keep their views while they wait.
+    case waitingRangesKeepViews
     /// A member that manages its space does not compact its history.
     case spaceNeverCompacted
     /// A member that has recovered its space keeps its NOSPACE alarm.

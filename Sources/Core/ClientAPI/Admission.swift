@@ -323,9 +323,8 @@ extension EtcdServices {
         }
     }
 
-    /// Handles a long read that begins to wait in the node. Returns the name under which its client takes turns.
-    func readWaits(_ token: RequestToken) -> String {
-        if token.requester == .call { admission.releaseEstimate(of: CallID(token)) }
+    /// Returns the name under which the client of a long read takes turns.
+    func clientName(of token: RequestToken) -> String {
         guard let caller = token.requester == .lock ? locks.caller(token) : token, caller.requester == .call else {
             return "member"
         }

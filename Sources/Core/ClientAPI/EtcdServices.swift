@@ -81,7 +81,7 @@ package final class EtcdServices: CallHandler {
         snapshots = SnapshotService(node: node, responder: responder)
         locks = LockManager(node: node) { [responder] in responder.sender(of: CallID($0)) }
         observations = ObserveService(locks: locks, responder: responder)
-        node.whenReadWaits { [weak self] in self?.readWaits($0) ?? "" }
+        node.nameClients { [weak self] in self?.clientName(of: $0) ?? "" }
     }
 
     // MARK: Calls
@@ -300,6 +300,11 @@ package final class EtcdServices: CallHandler {
         for call in transports.openCalls where method(of: call)?.isEndless == true { fail(call, .stopped) }
         locks.endAll(.stopped)
         executeLockEffects()
+    }
+
+    /// Releases the cost of a range that waits for other ranges.
+    package func rangeWaits(_ token: RequestToken) {
+        if token.requester == .call { admission.releaseEstimate(of: CallID(token)) }
     }
 
     /// Sends the next message of a stream, if the client can receive it.

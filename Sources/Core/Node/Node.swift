@@ -152,9 +152,8 @@ package final class Node {
         for component in components { component.cancel(token) }
     }
 
-    /// Sets the function that is called when a long read begins to wait for others. It returns the name of the read's
-    /// client, because clients take turns.
-    package func whenReadWaits(_ action: @escaping (RequestToken) -> String) { state.readWaits = action }
+    /// Sets the function that returns the name of a request's client. Clients take turns when their long reads wait.
+    package func nameClients(with name: @escaping (RequestToken) -> String) { state.clientName = name }
 
     /// Identifies the sender of a request by its token.
     package func sender(token: Bytes?) -> Sender { users.sender(token: token) }

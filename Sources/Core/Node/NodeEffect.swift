@@ -37,6 +37,8 @@ package enum NodeEffect {
     indirect case respondLarge(RequestToken, LargeResponse)
     /// End a call whose client does not read, and drop its unsent messages.
     case discardResponses(RequestToken)
+    /// A long range waits for other ranges, and has little or no memory meanwhile.
+    case rangeWaits(RequestToken)
     /// A stream has a message. Take messages (`Watches.nextMessage`, `RangeStreams.nextChunk`) until there is none. The
     /// effect is not repeated before that.
     case streamReady(RequestToken)

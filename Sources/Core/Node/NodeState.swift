@@ -21,8 +21,8 @@ package final class NodeState {
     package internal(set) var applier: Applier
     package let measurements = NodeMeasurements()
     private(set) lazy var responses = ResponseBudget(self)
-    /// See `Node.whenReadWaits`.
-    var readWaits: (RequestToken) -> String = { _ in "" }
+    /// See `Node.nameClients`.
+    var clientName: (RequestToken) -> String = { _ in "" }
     var requestIDs: RequestIDGenerator
     /// Time of the last `Node.tick`, in nanoseconds of the monotonic clock. Never decreases.
     package internal(set) var now: UInt64

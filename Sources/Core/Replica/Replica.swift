@@ -143,6 +143,7 @@ package final class Replica {
         case .respond(let token, let result): respond(token, result)
         case .respondLarge(let token, let response): services.respond(to: token, response)
         case .discardResponses(let token): services.discardResponses(token)
+        case .rangeWaits(let token): services.rangeWaits(token)
         case .streamReady(let token): services.streamReady(token)
         case .snapshotOpened(let token, let snapshot): services.snapshotOpened(token, snapshot)
         case .snapshotChunk(let token, let result): services.snapshotRead(token, result)

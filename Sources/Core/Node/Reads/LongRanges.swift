@@ -60,9 +60,14 @@ package final class LongRanges: Component {
     /// Continues a range after its first slice.
     func add(_ cursor: consuming RangeCursor, _ read: Read) {
         if hasBudget, waitingNew.isEmpty, !canStartLarge { return start(cursor, read) }
-        let rejected = waitingNew.add(
-            read, read.token, client: state.readWaits(read.token), messageByteCount: read.request.encodedByteCount)
-        for other in rejected { reject(other) }
+        for rejected in enqueue(read, for: read, in: &waitingNew) { reject(rejected) }
+    }
+
+    /// Returns the ranges for which the queue has no room.
+    private func enqueue<Entry>(_ entry: Entry, for read: Read, in queue: inout FairQueue<Entry>) -> [Entry] {
+        state.emit(.rangeWaits(read.token))
+        let client = Canary.rangesIgnoreTurns.isChosen ? "" : state.clientName(read.token)
+        return queue.add(entry, read.token, client: client, messageByteCount: read.request.encodedByteCount)
     }
 
     private func reject(_ read: Read) { state.rejectRange(read.token, .etcd(.overloaded), start: read.start) }
@@ -155,15 +160,16 @@ package final class LongRanges: Component {
     }
 
     private func wait(_ read: Read, _ job: RangeJob) {
+        let keepsView = waitingLarge.count < Self.maxPinnedCount || Canary.waitingRangesKeepViews.isChosen
         let next = LargeRead(
-            read: read, byteCount: job.range.cursor.expectedMemoryByteCount,
-            job: waitingLarge.count < Self.maxPinnedCount ? job : nil)
-        if next.job == nil { abandon(job) }
-        let rejected = waitingLarge.add(
-            next, read.token, client: state.readWaits(read.token), messageByteCount: read.request.encodedByteCount)
-        for other in rejected {
-            reject(other.read)
-            if let job = other.job { abandon(job) }
+            read: read, byteCount: job.range.cursor.expectedMemoryByteCount, job: keepsView ? job : nil)
+        if !keepsView {
+            reached(.nodeLongRangeUnpinned)
+            abandon(job)
+        }
+        for rejected in enqueue(next, for: read, in: &waitingLarge) {
+            reject(rejected.read)
+            if let job = rejected.job { abandon(job) }
         }
     }
 

@@ -10,6 +10,8 @@ package final class RangeStreams: Component {
     /// A stream whose read revision is known.
     private final class Stream {
         var cursor: RangeCursor
+        /// The name under which it takes turns.
+        let client: String
         /// Maximum number of records in the next chunk.
         private var chunkRecordCount = RangeStreams.firstChunkRecordCount
         /// Number of records in the chunks already sent.
@@ -20,8 +22,9 @@ package final class RangeStreams: Component {
         /// records: etcd 3.7.1 sorts every chunk on its own, and loses keys if there are several.
         private var sortedRequest: RangeRequest?
 
-        init(_ cursor: consuming RangeCursor, sorted: RangeRequest?) {
+        init(_ cursor: consuming RangeCursor, client: String, sorted: RangeRequest?) {
             self.cursor = cursor
+            self.client = client
             sortedRequest = sorted
         }
 
@@ -115,7 +118,7 @@ package final class RangeStreams: Component {
         // The caller charges the chunk again when it sends it.
         state.responses.hold(byteCount: 0, on: token)
         let body = stream.takeChunk(maxRequestByteCount: state.settings.maxRequestByteCount)
-        if isLast { close(token) } else { activate(token) }
+        if isLast { close(token) } else { activate(stream, token) }
         var chunk = EncodedResponse(revision: stream.cursor.headerRevision, body: body)
         chunk.hasHeader = isLast
         return (chunk, isLast)
@@ -133,14 +136,16 @@ package final class RangeStreams: Component {
             var unsorted = request
             unsorted.sortTarget = .key
             let cursor = try state.mvcc.openRange(unsorted)
-            streams[token] = Stream(cursor, sorted: request.sortTarget == .key ? nil : request)
-            activate(token)
+            let stream = Stream(
+                cursor, client: state.clientName(token), sorted: request.sortTarget == .key ? nil : request)
+            streams[token] = stream
+            activate(stream, token)
         } catch {
             fail(token, error)
         }
     }
 
-    private func activate(_ token: RequestToken) { active.add(token, token, client: state.readWaits(token)) }
+    private func activate(_ stream: Stream, _ token: RequestToken) { active.add(token, token, client: stream.client) }
 
     private var canStartJob: Bool { !waitingForJob.isEmpty && jobCount < Self.maxJobCount }
 
@@ -170,7 +175,7 @@ package final class RangeStreams: Component {
         if !isDone, budget.recordCount > 0 { isDone = try state.mvcc.step(&stream.cursor, budget: budget) }
         if isDone, let sorted = stream.takeSortedRequest() {
             stream.cursor = try state.mvcc.openRange(sorted)
-            activate(token)
+            activate(stream, token)
             return
         }
         stream.isChunkReady = isDone || stream.remainingRecordCount <= 0
@@ -183,7 +188,7 @@ package final class RangeStreams: Component {
             throw .etcd(error)
         }
         if stream.isChunkReady { return announceChunk(stream, token) }
-        waitingForJob.add(token, token, client: state.readWaits(token))
+        waitingForJob.add(token, token, client: stream.client)
     }
 
     private func startJob(_ stream: Stream, _ token: RequestToken) throws(MVCCError) {
@@ -208,7 +213,7 @@ package final class RangeStreams: Component {
         guard let stream = streams[job.token] else { return }
         if let error { return fail(job.token, error) }
         stream.cursor = job.range.cursor.take()
-        activate(job.token)
+        activate(stream, job.token)
     }
 
     private func fail(_ token: RequestToken, _ error: MVCCError) {

@@ -45,7 +45,7 @@ final class ReadOnlyTxns: Component {
     }
 
     private func wait(_ token: RequestToken, in stage: TxnJob.Stage) {
-        let client = state.readWaits(token)
+        let client = state.clientName(token)
         self[stage].waiting.add(token, token, client: client)
     }
 

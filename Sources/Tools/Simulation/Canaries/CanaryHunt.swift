@@ -30,6 +30,12 @@ package struct CanaryHunt: Sendable {
     /// read.
     private static let manyReaders =
         "clients=40,think-nanoseconds=400000000,ranges=200,puts=20,deletes=0,compares=0,compactions=0,leases=0"
+    /// Clients often read while a new leader has not committed its first entry.
+    private static let manyTransfers =
+        "faults.move-leader=300,fault-interval-nanoseconds=500000000,clients=10,think-nanoseconds=50000000,"
+        + "sync-nanoseconds=30000000,delay-nanoseconds=2000000"
+    /// Lists that need several jobs wait in the node.
+    private static let manyLists = "list-flood=40,slice-bytes=100,slice-keys=1,capacity-bytes=4000000,rounds=400"
     /// Slow disks fill the backend and then the log.
     private static let littleMemory = "commit-bytes=200,pending-log-bytes=2000,value-bytes=2000,faults.slow-disk=60"
     /// Leases change their keys while some members are behind.
@@ -69,10 +75,7 @@ package struct CanaryHunt: Sendable {
             case .readIndexWithoutQuorum:
                 Self(.cluster, 20, "members=3,requests=1500,faults.isolate-leader=100,keys=2,\(Self.manyReaders)")
             case .readIndexBeforeOwnEntry:
-                Self(
-                    .cluster, 20,
-                    "faults.move-leader=300,fault-interval-nanoseconds=500000000,clients=10,think-nanoseconds=50000000,"
-                        + "sync-nanoseconds=30000000,delay-nanoseconds=2000000")
+                Self(.cluster, 20, Self.manyTransfers)
             case .readIndexNumberReused:
                 Self(.cluster, 20, "members=3,duplication=3000,delay-nanoseconds=80000000,clients=20,ranges=60")
             case .readsAreNotConfirmed, .usageKeepsReplacedRecords: Self(.cluster, 10)
@@ -101,6 +104,7 @@ package struct CanaryHunt: Sendable {
                 .responsesExceedBudget, .streamsExceedBudget, .unreadResponsesStay:
                 Self(.overload, 10)
             case .proposalsExceedLimit: Self(.overload, 3, "proposal-bytes=20000,capacity-bytes=400000,rounds=100")
+            case .rangesIgnoreTurns, .waitingRangesKeepViews: Self(.overload, 5, Self.manyLists)
             case .lentViewsReleasedEarly: Self(.member, 60, "large-keys=1")
             case .gatewayStreamsStall: Self(.member, 60)
             case .frontEndsStayPaused: Self(.cluster, 10, "front-ends=2,watches=3")

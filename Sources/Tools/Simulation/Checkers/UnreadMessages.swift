@@ -23,6 +23,8 @@ struct UnreadMessages {
     private var hasChangedRecords = false
 
     var isEmpty: Bool { messages.isEmpty }
+    /// Number of messages with lent records, each of which pins a view.
+    var lentCount: Int { messages.count { $0.lent != nil } }
 
     /// Holds a message of the gateway.
     mutating func add(_ charge: ResponseCharge, byteCount: Int, isStream: Bool, of call: CallID) {

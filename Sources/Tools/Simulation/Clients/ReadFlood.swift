@@ -9,9 +9,12 @@ internal import Primitives
 /// * Every successful list has all records.
 /// * A write that is rejected as too large is not executed.
 /// * A modest client can list the records again soon after each burst.
+/// * Its lists take turns with those of the greedy clients, however many these have sent.
 struct ReadFlood {
     private enum Purpose {
         case modestList
+        /// The same work as the modest list.
+        case greedyList
         case greedyRead
         /// A transaction that also writes its number to `markKey`.
         case greedyWrite
@@ -20,13 +23,19 @@ struct ReadFlood {
     /// Number of rounds from the start of one burst to the next, and of a burst.
     private static let periodRoundCount = 100
     private static let burstRoundCount = 20
-    private static let recordCount = 12
+    private static let recordCount = 48
+    /// Number of clients that start each burst with many lists. Four clients fill a queue to twice its limit.
+    private static let listerCount = 4
+    /// Maximum number of greedy lists that end while the modest list is pending. It can wait in three queues, and four
+    /// lists run at a time.
+    private static let maxOvertakingCount = 10 * (listerCount + 1)
     private static let (firstKey, endKey) = (Bytes(text: "data/"), Bytes(text: "data0"))
     private static let markKey = Bytes(text: "mark")
     /// The numbers of these calls differ from those of the puts.
     private static let firstNumber: UInt64 = 1 << 40
 
     private let requestCount: Int
+    private let listCount: Int
     private var entropy: SeededEntropy
     private var lastNumber = Self.firstNumber
     private var pending: [CallNumber: Purpose] = [:]
@@ -34,11 +43,15 @@ struct ReadFlood {
     /// The writes that were rejected before their execution.
     private var rejected: Set<UInt64> = []
     private var lastListRound = 0
+    private var overtakingCount = 0
     private(set) var counts: [String: Int] = [:]
 
-    /// - Parameter requestCount: Number of requests in each round of a burst.
-    init(requestCount: Int, entropy: SeededEntropy) {
+    /// - Parameters:
+    ///   - requestCount: Number of requests in each round of a burst.
+    ///   - listCount: Number of lists with which each of several greedy clients starts a burst.
+    init(requestCount: Int, listCount: Int, entropy: SeededEntropy) {
         self.requestCount = requestCount
+        self.listCount = listCount
         self.entropy = entropy
     }
 
@@ -47,14 +60,18 @@ struct ReadFlood {
         (0..<recordCount).map { number in
             var put = PutRequest()
             put.key = firstKey + [UInt8(number)]
-            put.value = Bytes(repeating: UInt8(number), count: number % 2 == 0 ? 900 : 2500)
+            put.value = Bytes(repeating: UInt8(number), count: number % 8 == 0 ? 900 : number % 8 == 4 ? 2500 : 1)
             return put
         }
     }
 
     /// Sends the requests of a round.
     mutating func send(to member: SimulatedMember, round: Int) {
-        if !pending.values.contains(.modestList) { start(.range, list, .modestList, member) }
+        if !pending.values.contains(.modestList) {
+            overtakingCount = 0
+            start(.range, list, .modestList, member, client: "modest")
+        }
+        if round % Self.periodRoundCount == 0 { sendLists(member) }
         // Most streams stay open for more than a period.
         if round % (2 * Self.periodRoundCount) == 0 {
             for stream in exchange(&streams, with: []) { member.cancel(stream) }
@@ -69,6 +86,16 @@ struct ReadFlood {
         return range
     }
 
+    private mutating func sendLists(_ member: SimulatedMember) {
+        var range = list
+        // Lists without results need no memory, so the budget does not delay their first jobs.
+        range.maxModRevision = Int64(entropy.below(2))
+        let purpose: Purpose = range.maxModRevision == 0 ? .greedyList : .greedyRead
+        for client in 0..<Self.listerCount {
+            for _ in 0..<listCount { start(.range, range, purpose, member, client: "lister \(client)") }
+        }
+    }
+
     private mutating func sendGreedyRequest(_ member: SimulatedMember) {
         var range = list
         if entropy.below(4) == 0 { range.sortTarget = .value }
@@ -76,7 +103,7 @@ struct ReadFlood {
         txn.success = Array(
             repeating: operation(.range(range)), count: 1 + entropy.below(entropy.below(4) == 0 ? 40 : 3))
         switch entropy.below(8) {
-        case 0, 1: start(.range, range, .greedyRead, member)
+        case 0, 1: start(.range, range, .greedyList, member)
         case 2: start(.txn, txn, .greedyRead, member)
         case 3:
             var put = PutRequest()
@@ -108,13 +135,13 @@ struct ReadFlood {
 
     @discardableResult
     private mutating func start(
-        _ method: EtcdMethod, _ request: some EtcdMessage, _ purpose: Purpose, _ member: SimulatedMember
+        _ method: EtcdMethod, _ request: some EtcdMessage, _ purpose: Purpose, _ member: SimulatedMember,
+        client: String = "greedy"
     ) -> CallNumber {
         lastNumber += 1
         let number = CallNumber(rawValue: lastNumber)
         pending[number] = purpose
-        member.call(
-            method, request, number, as: .certificate(Bytes(text: purpose == .modestList ? "modest" : "greedy")))
+        member.call(method, request, number, as: .certificate(Bytes(text: client)))
         // The response that creates a watch is small, and the transport accepts it.
         if method == .watch { _ = member.read(number) }
         return number
@@ -131,12 +158,18 @@ struct ReadFlood {
             guard found == Self.records.map(\.value) else { throw SimulationFailure("a list has wrong records") }
             lastListRound = round
             counts["lists", default: 0] += 1
+        case (.greedyList, .success):
+            overtakingCount += 1
+            guard overtakingCount <= Self.maxOvertakingCount || !pending.values.contains(.modestList) else {
+                throw SimulationFailure("\(overtakingCount) lists of other clients have overtaken a list")
+            }
         case (_, .success), (.greedyWrite, .failure(.noSpace)), (.greedyRead, .failure(.compacted)): break
         case (.greedyWrite, .failure(.responseTooLarge)), (.greedyWrite, .failure(.overloaded)),
             (.greedyWrite, .failure(.tooManyRequests)):
             rejected.insert(number.rawValue)
         case (.greedyWrite, .failure(.responseOmitted)), (.greedyRead, .failure(.responseTooLarge)),
             (.greedyRead, .failure(.overloaded)), (.greedyRead, .failure(.unreadResponses)),
+            (.greedyList, .failure(.overloaded)), (.greedyList, .failure(.unreadResponses)),
             (.modestList, .failure(.unreadResponses)):
             counts["responses rejected", default: 0] += 1
         case (_, .failure(let error)): throw SimulationFailure("a request for records (\(purpose)) failed: \(error)")

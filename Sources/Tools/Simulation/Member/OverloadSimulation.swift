@@ -15,10 +15,13 @@ internal import Store
 /// * The other clients are never rejected because of overload, and wait only a few rounds.
 /// * Every client can write again soon after the space has run out.
 /// * The pending proposals stay within their limit.
+/// * Only a few waiting reads keep a view of the database.
 struct OverloadSimulation {
     private static let roundNanoseconds: UInt64 = 20_000_000
     private static let maxWaitingRoundCount = 6
     private static let maxRoundCountWithoutSpace = 500
+    /// The views of 16 waiting ranges, and those of the backend itself during a defragmentation.
+    private static let maxIdleViewCount = 16 + 4
     private static let greedyClient = 0
 
     var trace = SimulationTrace()
@@ -39,7 +42,8 @@ struct OverloadSimulation {
         entropy = SeededEntropy(seed: ~seed)
         acknowledged = Array(repeating: (0, 0, 0), count: 1 + settings.clientCount)
         member = try Self.start(SimulatedDisk(), SimulatedClock(unixNanoseconds: 1_700_000_000_000_000_000), settings)
-        reads = ReadFlood(requestCount: settings.readFloodCount, entropy: entropy.split())
+        reads = ReadFlood(
+            requestCount: settings.readFloodCount, listCount: settings.listFloodCount, entropy: entropy.split())
         for put in ReadFlood.records {
             member.call(.put, put, CallNumber(rawValue: 0))
             while let actor = member.runnableActors.first { member.run(actor) }
@@ -57,7 +61,7 @@ struct OverloadSimulation {
         (node.space.reservePercent, node.space.countsUsedSpace) = (settings.reservePercent, settings.reservePercent > 0)
         (node.space.retainedRevisionCount, node.space.defragmentationPercent, node.space.disarmsAlarm) = (20, 30, true)
         node.maxPendingWriteByteCount = settings.proposalByteCount
-        node.rangeSlice.byteCount = 1000
+        node.rangeSlice = RangeBudget(byteCount: settings.sliceByteCount, keyCount: settings.sliceKeyCount)
         node.responses.maxByteCount = settings.responseByteCount
         node.responses.pacedByteCount = settings.responseByteCount / 4
         node.responses.amplifiedByteCount = settings.responseByteCount / 4
@@ -91,7 +95,10 @@ struct OverloadSimulation {
             member.advance(nanoseconds: Self.roundNanoseconds)
             if member.savesSnapshotNext { member.run(.log) }
             for actor in member.runnableActors where actor != .clients { member.run(actor) }
-            for _ in 0..<100 where member.isRunnable(.reader) { member.run(.reader) }
+            for _ in 0..<100 where member.isRunnable(.reader) {
+                member.run(.reader)
+                try checkViews()
+            }
             for _ in 0..<entropy.below(100) where member.isRunnable(.store) { member.run(.store) }
             try checkResults()
             try reads.check(member, round: round)
@@ -120,6 +127,11 @@ struct OverloadSimulation {
         guard byteCount <= 2 * settings.proposalByteCount + 2000 else {
             throw SimulationFailure("proposals use \(byteCount) bytes, with a limit of \(settings.proposalByteCount)")
         }
+    }
+
+    private func checkViews() throws(SimulationFailure) {
+        let count = member.node.store.openViewCount - member.readJobCount - member.transport.unread.lentCount
+        if count > Self.maxIdleViewCount { throw SimulationFailure("\(count) views belong to no job or response") }
     }
 
     private mutating func checkResults() throws(SimulationFailure) {
@@ -193,6 +205,11 @@ package enum OverloadRun: SeededRun {
         /// Number of requests for records in each round of a burst, and the budget for their responses.
         var readFloodCount: Int
         var responseByteCount: Int
+        /// Number of lists with which each of four further clients starts a burst.
+        var listFloodCount: Int
+        /// The size of a slice of a range. With a small slice, a list needs several jobs.
+        var sliceByteCount: Int
+        var sliceKeyCount: Int
         /// The limit for pending writes. In half of the seeds, it can be reached before the capacity.
         var proposalByteCount: Int
 
@@ -209,6 +226,11 @@ package enum OverloadRun: SeededRun {
             readFloodCount = 1 + entropy.below(6)
             responseByteCount = 120_000 + entropy.below(200_000)
             proposalByteCount = [20_000, capacityByteCount][entropy.below(2)]
+            listFloodCount = [0, 10, 40][entropy.below(3)]
+            sliceByteCount = [100, 1000][entropy.below(2)]
+            sliceKeyCount = [1, RangeBudget.slice.keyCount][entropy.below(2)]
+            // The lists then wait in the node instead of the queue of admission.
+            if entropy.below(3) == 0 { capacityByteCount *= 20 }
         }
 
         package static var fields: [SettingField<Self>] {
@@ -220,6 +242,8 @@ package enum OverloadRun: SeededRun {
                 .init("gateway-percent", \.gatewayPercent, smallest: 0),
                 .init("read-flood", \.readFloodCount, smallest: 0),
                 .init("response-bytes", \.responseByteCount), .init("proposal-bytes", \.proposalByteCount),
+                .init("list-flood", \.listFloodCount, smallest: 0),
+                .init("slice-bytes", \.sliceByteCount), .init("slice-keys", \.sliceKeyCount),
             ]
         }
     }

@@ -125,6 +125,8 @@ final class SimulatedMember {
         }
     }
 
+    var readJobCount: Int { reads.count }
+
     /// The batch that is written to the log next; nil if the next job is another one or there is none.
     var nextBatch: LogBatch? {
         if case .batch(let batch)? = logJobs.first?.job { batch } else { nil }
