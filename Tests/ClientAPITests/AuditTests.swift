@@ -91,7 +91,7 @@ import Testing
             try member.enableAuthentication()
             let owner = try member.metadata(of: "owner")
             var (request, operation, txn) = (put(Bytes(text: "key")), RequestOp(), TxnRequest())
-            request.value = Bytes(repeating: 0, count: EtcdServices.maxUncheckedByteCount)
+            request.value = Bytes(repeating: 0, count: 1024)
             operation.request = .put(request)
             txn.success = [operation]
             _ = records.take()

@@ -10,9 +10,9 @@ internal import Store
 /// The unary methods. Each decodes and validates its request, and passes it to the node or to the lock manager, whose
 /// responses arrive in `respond(to:_:)`.
 extension EtcdServices {
-    /// Maximum size in bytes of a transaction or of a new member that is examined before its sender. A megabyte of
-    /// operations or URLs takes a second of the loop's time.
-    static let maxUncheckedByteCount = 16 << 10
+    /// Maximum size in bytes of a transaction or of a new member that is examined before its sender. Each
+    /// kilobyte of operations or URLs can take milliseconds of the loop's time.
+    static let maxUncheckedByteCount = 1 << 10
 
     func dispatch(_ method: EtcdMethod, _ message: RawSpan, _ token: RequestToken) throws(EtcdError) {
         switch method {
