@@ -15,6 +15,34 @@ import Testing
 
 /// Authentication, tokens and passwords.
 @Suite struct UserTests {
+    /// The metrics show the cost to everyone. `stranger` may read only other keys.
+    @Test(arguments: [(nil, false), ("stranger", false), ("owner", true)] as [(String?, Bool)])
+    func theCostOfARequestRevealsOnlyReadableKeys(user: String?, isCounted: Bool) throws {
+        try TestMember.with { member in
+            try member.put("key", String(repeating: "v", count: 100_000))
+            try member.enableAuthentication()
+            let metadata = try user.map(member.metadata) ?? []
+            var (range, deletion, compare) = (RangeRequest(), DeleteRangeRequest(), Compare())
+            (range.key, range.rangeEnd) = (Bytes(text: "k"), Bytes(text: "l"))
+            (deletion.key, deletion.rangeEnd) = (range.key, range.rangeEnd)
+            (compare.key, compare.rangeEnd) = (range.key, range.rangeEnd)
+            member.isLogStalled = true
+            _ = member.client.startUnary(
+                "/etcdserverpb.KV/DeleteRange", message: deletion.encoded(), metadata: metadata)
+            member.runUntilIdle()
+            var costs = [member.services.admission.runningCost]
+            #expect(costs[0] > 0)
+            // A sole voter rejects a denied transaction at once.
+            var txns = [TxnRequest](repeating: TxnRequest(), count: 3)
+            txns[0].compare = [compare]
+            (txns[1].success, txns[2].failure) = ([RequestOp()], [RequestOp()])
+            (txns[1].success[0].request, txns[2].failure[0].request) = (.range(range), .deleteRange(deletion))
+            let sender = user.map { Sender.user(Bytes(text: $0)) } ?? .anonymous
+            costs += txns.map { member.services.estimatedByteCount(of: $0, from: sender) }
+            #expect(costs.allSatisfy { ($0 > 100_000) == isCounted })
+        }
+    }
+
     private func with(_ body: (TestMember) throws -> Void) throws {
         try TestMember.with { member in
             try member.enableAuthentication()

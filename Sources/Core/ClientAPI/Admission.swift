@@ -339,19 +339,36 @@ extension EtcdServices {
         return "address \(address[..<(address.lastIndex(of: ":") ?? address.endIndex)])"
     }
 
+    /// Estimates the bytes of the records in a range; 0 unless the sender may read them. The metrics and the waits of
+    /// `Admission` would otherwise reveal the names of keys.
+    func estimatedByteCount(of range: RangeRequest, from sender: Sender) -> Int {
+        guard !range.rangeEnd.isEmpty, (try? node.check(.operation(.range(range)), sender)) != nil else { return 0 }
+        return node.mvcc.estimatedByteCount(of: range)
+    }
+
+    func estimatedByteCount(key: Bytes, rangeEnd: Bytes, from sender: Sender) -> Int {
+        var range = RangeRequest()
+        range.key = key
+        range.rangeEnd = rangeEnd
+        return estimatedByteCount(of: range, from: sender)
+    }
+
     /// Returns the estimate for the compares and the more expensive branch.
-    func estimatedByteCount(of request: TxnRequest) -> Int {
+    func estimatedByteCount(of request: TxnRequest, from sender: Sender) -> Int {
         func sum(_ operations: [RequestOp]) -> Int {
             operations.reduce(0) { total, operation in
                 switch operation.request {
-                case .range(let range): total + node.mvcc.estimatedByteCount(of: range)
-                case .deleteRange(let deletion): total + node.mvcc.estimatedByteCount(of: deletion)
-                case .txn(let txn): total + estimatedByteCount(of: txn)
+                case .range(let range): total + estimatedByteCount(of: range, from: sender)
+                case .deleteRange(let deletion):
+                    total + estimatedByteCount(key: deletion.key, rangeEnd: deletion.rangeEnd, from: sender)
+                case .txn(let txn): total + estimatedByteCount(of: txn, from: sender)
                 default: total
                 }
             }
         }
-        let compared = request.compare.reduce(0) { $0 + node.mvcc.estimatedByteCount(from: $1.key, to: $1.rangeEnd) }
+        let compared = request.compare.reduce(0) {
+            $0 + estimatedByteCount(key: $1.key, rangeEnd: $1.rangeEnd, from: sender)
+        }
         return compared + max(sum(request.success), sum(request.failure))
     }
 }

@@ -84,8 +84,9 @@ extension EtcdServices {
     private func range(_ message: RawSpan, _ token: RequestToken) throws(EtcdError) {
         let request = try decode(RangeRequest.self, message)
         try RequestChecks.check(request)
-        guard try admit(.range, message, reading: node.mvcc.estimatedByteCount(of: request), token) else { return }
-        node.reads.range(request, from: sender(token), token)
+        let sender = sender(token)
+        guard try admit(.range, message, reading: estimatedByteCount(of: request, from: sender), token) else { return }
+        node.reads.range(request, from: sender, token)
     }
 
     private func put(_ message: RawSpan, _ token: RequestToken) throws(EtcdError) {
@@ -100,7 +101,7 @@ extension EtcdServices {
     private func deleteRange(_ message: RawSpan, _ token: RequestToken) throws(EtcdError) {
         let request = try decode(DeleteRangeRequest.self, message)
         try RequestChecks.check(request)
-        let byteCount = node.mvcc.estimatedByteCount(of: request)
+        let byteCount = estimatedByteCount(key: request.key, rangeEnd: request.rangeEnd, from: sender(token))
         guard try admit(.deleteRange, message, reading: byteCount, token) else { return }
         propose(.deleteRange(request), as: Proposal(.deleteRange, request), token)
     }
@@ -113,15 +114,16 @@ extension EtcdServices {
         let request = try decode(TxnRequest.self, message)
         guard node.quota.admits(cost: QuotaCost.of(request), token) else { return }
         try RequestChecks.check(request, maxTxnOperations: settings.maxTxnOperationCount)
+        let sender = sender(token)
         // An operation can take fifty times as much memory as on the wire.
-        let byteCount = request.structureByteCount + estimatedByteCount(of: request)
+        let byteCount = request.structureByteCount + estimatedByteCount(of: request, from: sender)
         let isReadOnly = RequestChecks.isReadOnly(request)
         guard try admit(.txn, message, reading: byteCount, isReadOnlyTxn: isReadOnly, token) else { return }
         if isReadOnly {
             node.reads.readOnlyTxn(
-                request, isSerializable: RequestChecks.isSerializable(request), from: sender(token), token)
+                request, isSerializable: RequestChecks.isSerializable(request), from: sender, token)
         } else {
-            propose(.txn(request), as: Proposal(.txn, request), token)
+            node.clientProposals.propose(.txn(request), as: Proposal(.txn, request), from: sender, token)
         }
     }
 

@@ -1,5 +1,5 @@
 package import EtcdMessages
-package import Primitives
+internal import Primitives
 
 /// Sizes and write rates of prefixes, from a snapshot of the index. It reads no records, and can be used on any thread.
 package struct KeyStatistics: Sendable {
@@ -126,13 +126,9 @@ extension MVCCStore {
 
     /// Estimates the bytes of the records that a deletion removes, as for a range.
     package func estimatedByteCount(of request: DeleteRangeRequest) -> Int {
-        estimatedByteCount(from: request.key, to: request.rangeEnd)
-    }
-
-    package func estimatedByteCount(from key: Bytes, to rangeEnd: Bytes) -> Int {
         var range = RangeRequest()
-        range.key = key
-        range.rangeEnd = rangeEnd
+        range.key = request.key
+        range.rangeEnd = request.rangeEnd
         return estimatedByteCount(of: range)
     }
 }
