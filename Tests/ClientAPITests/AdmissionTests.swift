@@ -51,6 +51,18 @@ import Testing
         #expect(admission.nextDeadline == 0 && admission.next()?.call == call(1))
     }
 
+    @Test func largeAndSmallWritesTakeTurnsForTheRoomOfProposals() throws {
+        var proposedByteCount = Int.max
+        let admission = Admission(capacity: 1 << 30, proposedByteCount: { proposedByteCount }, report: { _, _ in })
+        for index in UInt32(0)..<6 {
+            let byteCount = index < 3 ? 0 : 1 << 20
+            #expect(try !admission.admit(call(index), .txn, RawSpan(), byteCount: byteCount, now: 0) { "a" })
+        }
+        proposedByteCount = 0
+        #expect((0..<7).compactMap { _ in admission.next()?.call.index } == [0, 3, 1, 4, 2, 5])
+        #expect(admission.waitingCount == 0)
+    }
+
     @Test func aFullQueueRejectsOnlyTheClientThatFillsIt() throws {
         for index in UInt32(0)...16 { try admit(index, "a") }
         #expect(throws: EtcdError.overloaded) { try admit(17, "a") }

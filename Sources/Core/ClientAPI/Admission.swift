@@ -27,28 +27,29 @@ package final class Admission {
 
     /// The kinds of requests. The raw value is the index of their lane.
     private enum Kind: Int, CaseIterable {
-        case read, write, list, password
+        case read, write, list, largeWrite, password
         /// Read-only transactions can take seconds each, and wait for each other after their admission
         /// (`ReadOnlyTxns`).
         case readOnlyTxn, largeReadOnlyTxn
 
         /// - Parameter byteCount: Estimated number of bytes that the request reads.
         init(_ method: EtcdMethod, byteCount: Int, isReadOnlyTxn: Bool) {
-            let isLarge = byteCount >= Admission.listByteCount
+            let isLarge = byteCount >= Admission.largeByteCount
             self =
                 switch method {
                 case .authenticate, .userAdd, .userChangePassword: .password
                 case .txn where isReadOnlyTxn: isLarge ? .largeReadOnlyTxn : .readOnlyTxn
-                case _ where isLarge: .list
-                case .range: .read
-                default: .write
+                case .range: isLarge ? .list : .read
+                default: isLarge ? .largeWrite : .write
                 }
         }
+
+        var isWrite: Bool { self == .write || self == .largeWrite }
 
         /// The member's capacity is divided by these numbers for the running and the waiting requests of this kind.
         var divisors: (running: Int, waiting: Int) {
             switch self {
-            case .read, .write, .readOnlyTxn, .largeReadOnlyTxn: (running: 4, waiting: 4)
+            case .read, .write, .largeWrite, .readOnlyTxn, .largeReadOnlyTxn: (running: 4, waiting: 4)
             case .list: (running: 1, waiting: 4)
             // A password takes thousands of times as long as a small request. By default, 16 run and 4,000 can wait.
             case .password: (running: 4096, waiting: 16)
@@ -63,10 +64,12 @@ package final class Admission {
 
         var queue: FairQueue<WaitingRequest>
         let capacity: Int
+        let hasWrites: Bool
         private(set) var runningCost = 0
 
         init(_ kind: Kind, memberCapacity: Int) {
             capacity = max(1, memberCapacity / kind.divisors.running)
+            hasWrites = kind.isWrite
             queue = FairQueue(maxByteCount: max(1, memberCapacity / kind.divisors.waiting))
         }
 
@@ -93,8 +96,8 @@ package final class Admission {
         let messageByteCount: Int
     }
 
-    /// Number of bytes from which on a request that reads them is a list.
-    private static let listByteCount = 256 << 10
+    /// Number of bytes from which on a request that reads them is large.
+    private static let largeByteCount = 256 << 10
     /// The writes of five members must fit into the leader's log, which drops forwarded proposals when it is full.
     private static let logShareCount = 6
     private static let maxWaitNanoseconds: UInt64 = 30_000_000_000
@@ -102,6 +105,8 @@ package final class Admission {
 
     /// The lanes, by the raw value of their `Kind`.
     private var lanes: [Lane]
+    /// The lane that `next` tries first. Both lanes of writes wait for the same proposals, so they take turns.
+    private var nextLane = 0
     /// By `CallID.arrayIndex`.
     private var running: [RunningRequest?] = []
     private let proposedByteCount: () -> Int
@@ -110,6 +115,8 @@ package final class Admission {
     /// Earliest time of the next report, in nanoseconds of the monotonic clock.
     private var nextReport: UInt64 = 0
     package private(set) var rejectedCount = 0
+    /// Number of requests in all queues. It is stored, because each iteration of the loop reads it.
+    package private(set) var waitingCount = 0
 
     /// - Parameters:
     ///   - capacity: Total cost of the running lists, from which the other limits are derived.
@@ -126,12 +133,11 @@ package final class Admission {
         maxProposedByteCount = max(1, min(lanes[Kind.write.rawValue].capacity, logByteCount / Self.logShareCount))
     }
 
-    package var waitingCount: Int { lanes.indices.reduce(0) { $0 + lanes[$1].queue.count } }
     package var runningCost: Int { lanes.reduce(0) { $0 + $1.runningCost } }
 
     /// A cancelled write is no longer running, but its proposal needs memory until it is applied.
     private func hasRoom(in lane: Int) -> Bool {
-        lanes[lane].hasRoom && (lane != Kind.write.rawValue || proposedByteCount() < maxProposedByteCount)
+        lanes[lane].hasRoom && (!lanes[lane].hasWrites || proposedByteCount() < maxProposedByteCount)
     }
 
     private func isRunning(_ call: CallID) -> Bool {
@@ -163,6 +169,7 @@ package final class Admission {
             deadline: now + Self.maxWaitNanoseconds)
         let rejected = lanes[lane].queue.add(
             request, RequestToken(call), client: request.client, cost: cost, messageByteCount: message.byteCount)
+        waitingCount += 1 - rejected.count
         for other in rejected {
             reached(.admissionRejected)
             countRejection(of: other, now: now)
@@ -195,7 +202,7 @@ package final class Admission {
         if isRunning(call), let request = running[call.arrayIndex].take() {
             if !Canary.admissionKeepsCharges.isChosen { lanes[request.lane].release(request.charge) }
         } else if waitingCount > 0 {
-            for lane in lanes.indices { lanes[lane].queue.remove(RequestToken(call)) }
+            for lane in lanes.indices where lanes[lane].queue.remove(RequestToken(call)) != nil { waitingCount -= 1 }
         }
     }
 
@@ -203,8 +210,11 @@ package final class Admission {
 
     /// Admits and returns the next waiting request; nil if there is no room for any.
     func next() -> WaitingRequest? {
-        for lane in lanes.indices where hasRoom(in: lane) {
-            guard let request = lanes[lane].queue.next() else { continue }
+        for offset in lanes.indices {
+            let lane = (nextLane + offset) % lanes.count
+            guard hasRoom(in: lane), let request = lanes[lane].queue.next() else { continue }
+            if lanes[lane].hasWrites { nextLane = lane + 1 }
+            waitingCount -= 1
             start(request.call, in: lane, cost: request.cost, messageByteCount: request.message.count)
             return request
         }
@@ -216,6 +226,7 @@ package final class Admission {
         for lane in lanes.indices {
             guard let request = lanes[lane].queue.oldest, request.deadline <= now else { continue }
             lanes[lane].queue.remove(RequestToken(request.call))
+            waitingCount -= 1
             countRejection(of: request, now: now)
             return request.call
         }
@@ -228,7 +239,8 @@ package final class Admission {
         let deadlines = lanes.indices.compactMap { lane in
             lanes[lane].queue.oldest.map { hasRoom(in: lane) ? 0 : $0.deadline }
         }
-        return deadlines.min() ?? .max
+        guard let deadline = deadlines.min() else { unreachable("a waiting request is in a queue") }
+        return deadline
     }
 
     private func countRejection(of request: WaitingRequest, now: UInt64) {
