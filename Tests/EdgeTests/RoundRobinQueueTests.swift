@@ -8,6 +8,7 @@ import Testing
         queue.append(10, from: 2)
         #expect(queue.next() == 0)
         queue.append(20, from: 3)
+        #expect(queue.count == 4)
         #expect((0..<4).map { _ in queue.next() } == [10, 1, 20, 2])
         #expect(queue.isEmpty)
         #expect(queue.next() == nil)

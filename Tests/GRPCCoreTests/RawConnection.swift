@@ -6,18 +6,20 @@ import Primitives
 final class RawConnection {
     private let descriptor: Int32
 
-    init(port: UInt16) {
+    /// - Parameter source: The client's IPv4 address.
+    init(port: UInt16, source: UInt32 = 0x7f00_0001) {
         descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
-        var address = sockaddr_in()
-        address.sin_family = sa_family_t(AF_INET)
-        address.sin_port = port.bigEndian
-        address.sin_addr.s_addr = UInt32(0x7f00_0001).bigEndian
-        let result = withUnsafePointer(to: &address) {
-            $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                connect(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
-            }
+        let address = { (host: UInt32, port: UInt16) in
+            var address = sockaddr_in()
+            address.sin_family = sa_family_t(AF_INET)
+            address.sin_port = port.bigEndian
+            address.sin_addr.s_addr = host.bigEndian
+            return unsafeBitCast(address, to: sockaddr.self)
         }
-        precondition(result == 0, "cannot connect")
+        var (local, remote) = (address(source, 0), address(0x7f00_0001, port))
+        let length = socklen_t(MemoryLayout<sockaddr_in>.size)
+        precondition(
+            bind(descriptor, &local, length) == 0 && connect(descriptor, &remote, length) == 0, "cannot connect")
     }
 
     deinit { _ = close(descriptor) }

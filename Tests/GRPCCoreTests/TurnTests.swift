@@ -60,14 +60,16 @@ import Testing
     }
 
     /// Without turns, the server would take all calls of the flood first, because they have arrived first.
-    @Test func aFloodDoesNotDelayOtherConnections() throws {
+    /// Without turns by address, it would first serve each connection of the flood.
+    @Test(arguments: [1, 20]) func aFloodDoesNotDelayOtherConnections(connectionCount: Int) throws {
         func call(_ stream: UInt32) -> Bytes {
             Frames.headers(path: TestMethod.hold.path, stream: stream)
                 + Frames.frame(type: 0, flags: 1, stream: stream, [0, 0, 0, 0, 0])
         }
         try withServer { server, _ in
-            let (flood, other) = (RawConnection(port: server.port), RawConnection(port: server.port))
-            for (number, connection) in [other, flood].enumerated() {
+            let flood = (0..<connectionCount).map { _ in RawConnection(port: server.port) }
+            let other = RawConnection(port: server.port, source: connectionCount == 1 ? 0x7f00_0001 : 0x7f00_0002)
+            for (number, connection) in ([other] + flood).enumerated() {
                 connection.write(Frames.preface + Frames.settings + call(1))
                 try #require(server.wait { $0.held.count == number + 1 })
             }
@@ -77,10 +79,11 @@ import Testing
                 while isPaused.value == true { usleep(1000) }
             }
             try #require(server.wait { _ in isPaused.value == true })
-            flood.write(Bytes((1...500).map { call(2 * UInt32($0) + 1) }.joined()))
+            let calls = Bytes((1...500 / connectionCount).map { call(2 * UInt32($0) + 1) }.joined())
+            for connection in flood { connection.write(calls) }
             other.write(call(3))
             isPaused.update { $0 = false }
-            try #require(server.wait { $0.held.count == 503 })
+            try #require(server.wait { $0.held.count == 502 + connectionCount })
             let position = Mutexed<Int?>(nil)
             server.perform { [held = server.seen.value.held] server, _ in
                 position.update { $0 = held.lastIndex { server.peer($0) == server.peer(held[0]) } }

@@ -148,40 +148,6 @@ struct HandshakeBudget<Handshake> {
     }
 }
 
-/// A queue from which the networks of clients take turns. A flood of connections therefore delays only its network.
-package struct RoundRobinQueue<Element> {
-    private var queues: [UInt64: Deque<Element>] = [:]
-    /// The networks with elements, in the order of their turns.
-    private var networks = Deque<UInt64>()
-
-    package init() {}
-
-    package var isEmpty: Bool { networks.isEmpty }
-
-    /// - Parameter network: The client's `ConnectionOrigin.network`.
-    package mutating func append(_ element: Element, from network: UInt64) {
-        if queues[network] == nil { networks.append(network) }
-        queues[network, default: Deque()].append(element)
-    }
-
-    package mutating func removeAll(where isRemoved: (Element) -> Bool) {
-        queues = queues.mapValues { $0.filter { !isRemoved($0) } }.filter { !$0.value.isEmpty }
-        networks.removeAll { queues[$0] == nil }
-    }
-
-    /// Removes the next element; nil if there is none.
-    package mutating func next() -> Element? {
-        guard let network = networks.popFirst() else { return nil }
-        let next = queues[network]?.popFirst()
-        if queues[network]?.isEmpty != false {
-            queues[network] = nil
-        } else {
-            networks.append(network)
-        }
-        return next
-    }
-}
-
 /// The identities and keys of the certificates that a policy has accepted in the current second.
 ///
 /// The policy is pure, so equal arguments have equal results. Clients often open many connections at once with one

@@ -44,15 +44,16 @@ extension GRPCServer {
     }
 
     func schedule(_ connection: ClientConnection) {
-        if !exchange(&connection.isQueued, with: true) { turns.append(connection) }
+        if !exchange(&connection.isQueued, with: true) {
+            turns.append(connection, from: connection.socket.origin.network)
+        }
     }
 
-    /// Gives each waiting connection one turn, until the poll's time is over. Returns the number of completions.
+    /// Serves as many turns as connections wait, until the poll's time is over. Returns the number of completions.
     func serveConnections<Handler: CallHandler>(_ handler: Handler) -> Int {
         var completions = deliverEarlyMessages(handler) + deliverRequests(handler)
         for _ in 0..<turns.count {
-            guard permitsInput else { break }
-            let connection = turns.removeFirst()
+            guard permitsInput, let connection = turns.next() else { break }
             connection.isQueued = false
             connection.earlyNanoseconds = 0
             if !connection.isFinished { connection.takeTurn() }

@@ -1,0 +1,42 @@
+public import DequeModule
+
+/// A queue from which the networks of clients take turns. A flood of connections therefore delays only its network.
+///
+/// It is inlinable, because each turn of a connection uses it. Without specialization, a request would cost 7 % more.
+@usableFromInline
+package struct RoundRobinQueue<Element> {
+    @usableFromInline var queues: [UInt64: Deque<Element>] = [:]
+    /// The networks with elements, in the order of their turns.
+    @usableFromInline var networks = Deque<UInt64>()
+    @usableFromInline package internal(set) var count = 0
+
+    package init() {}
+
+    @inlinable package var isEmpty: Bool { count == 0 }
+
+    /// - Parameter network: The client's `ConnectionOrigin.network`.
+    @inlinable package mutating func append(_ element: Element, from network: UInt64) {
+        if queues[network] == nil { networks.append(network) }
+        queues[network, default: Deque()].append(element)
+        count += 1
+    }
+
+    package mutating func removeAll(where isRemoved: (Element) -> Bool) {
+        queues = queues.mapValues { $0.filter { !isRemoved($0) } }.filter { !$0.value.isEmpty }
+        networks.removeAll { queues[$0] == nil }
+        count = queues.values.reduce(0) { $0 + $1.count }
+    }
+
+    /// Removes the next element; nil if there is none.
+    @inlinable package mutating func next() -> Element? {
+        guard let network = networks.popFirst() else { return nil }
+        let next = queues[network]?.popFirst()
+        count -= 1
+        if queues[network]?.isEmpty != false {
+            queues[network] = nil
+        } else {
+            networks.append(network)
+        }
+        return next
+    }
+}
