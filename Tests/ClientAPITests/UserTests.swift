@@ -15,6 +15,29 @@ import Testing
 
 /// Authentication, tokens and passwords.
 @Suite struct UserTests {
+    /// The message is malformed, so its error shows whether it was decoded.
+    @Test(arguments: ["KV/Put", "Auth/RoleGrantPermission", "Auth/Authenticate", "Watch/Watch", "Lease/LeaseKeepAlive"])
+    func aLargeMessageIsDecodedOnlyForAUser(method: String) throws {
+        try with { member in
+            func isDecoded(byteCount: Int, _ metadata: [GRPCMetadataEntry]) throws -> Bool {
+                let (path, message) = ("/etcdserverpb.\(method)", Bytes(repeating: 0, count: byteCount))
+                let call: CallID
+                if ["Watch/Watch", "Lease/LeaseKeepAlive"].contains(method) {
+                    call = member.client.openStream(path, metadata: metadata)
+                    member.runUntilIdle()
+                    member.client.send(call, message: message)
+                } else {
+                    call = member.client.startUnary(path, message: message, metadata: metadata)
+                }
+                member.runUntilIdle()
+                return try #require(member.statuses[call]).message.text != EtcdError.userEmpty.message
+            }
+            let owner = try member.metadata(of: "owner")
+            let results = try [(64 << 10, []), (65 << 10, []), (65 << 10, owner)].map(isDecoded)
+            #expect(results == [true, false, true])
+        }
+    }
+
     /// The metrics show the cost to everyone. `stranger` may read only other keys.
     @Test(arguments: [(nil, false), ("stranger", false), ("owner", true)] as [(String?, Bool)])
     func theCostOfARequestRevealsOnlyReadableKeys(user: String?, isCounted: Bool) throws {

@@ -50,8 +50,8 @@ package enum AuthorizedRequest: Equatable, Sendable {
     case leaseList([LeaseID])
     /// AuthStatus since etcd 3.7, which no longer reserves it for administrators.
     case publicAuthStatus
-    /// A transaction that is expensive to decode, before its own check.
-    case largeTxn
+    /// A message that may be expensive to decode, before its own check.
+    case largeMessage
     case memberList
     /// Adds, removes, updates or promotes a member.
     case memberChange
@@ -87,7 +87,7 @@ extension AuthorizedRequest {
         case .leaseTimeToLive(let request): .users(request.keys ? [.leaseKeys(LeaseID(request.id), right: .read)] : [])
         case .leaseList(let ids): .users(ids.map { .leaseKeys($0, right: .read) })
         case .publicAuthStatus: .anyone([])
-        case .largeTxn, .memberList, .status: .users([])
+        case .largeMessage, .memberList, .status: .users([])
         case .memberChange, .defragment, .hash, .hashKV, .snapshot, .moveLeader, .downgrade: .users([.administrator])
         }
     }

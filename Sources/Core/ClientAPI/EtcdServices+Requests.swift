@@ -10,11 +10,17 @@ internal import Store
 /// The unary methods. Each decodes and validates its request, and passes it to the node or to the lock manager, whose
 /// responses arrive in `respond(to:_:)`.
 extension EtcdServices {
-    /// Maximum size in bytes of a transaction or of a new member that is examined before its sender. Each
-    /// kilobyte of operations or URLs can take milliseconds of the loop's time.
-    static let maxUncheckedByteCount = 1 << 10
+    /// Maximum size in bytes of a message that is examined before its sender. A megabyte of tiny fields takes 25 ms of
+    /// the loop's time, and a kilobyte when it is compressed.
+    static let maxUncheckedByteCount = 64 << 10
+    /// The same for a transaction or a new member, whose operations and URLs take a millisecond per kilobyte.
+    static let maxUncheckedListByteCount = 1 << 10
 
     func dispatch(_ method: EtcdMethod, _ message: RawSpan, _ token: RequestToken) throws(EtcdError) {
+        if method.needsUser(forByteCount: message.byteCount) {
+            try check(.largeMessage, token)
+            audit?.largeMessageAccepted(CallID(token), method, message)
+        }
         switch method {
         case .range: try range(message, token)
         case .put: try put(message, token)
@@ -107,10 +113,6 @@ extension EtcdServices {
     }
 
     private func txn(_ message: RawSpan, _ token: RequestToken) throws(EtcdError) {
-        if message.byteCount > Self.maxUncheckedByteCount {
-            try check(.largeTxn, token)
-            audit?.largeTxnAccepted(CallID(token), message)
-        }
         let request = try decode(TxnRequest.self, message)
         guard node.quota.admits(cost: QuotaCost.of(request), token) else { return }
         try RequestChecks.check(request, maxTxnOperations: settings.maxTxnOperationCount)
@@ -165,7 +167,7 @@ extension EtcdServices {
     }
 
     private func memberAdd(_ message: RawSpan, _ token: RequestToken) throws(EtcdError) {
-        if message.byteCount > Self.maxUncheckedByteCount { try check(.memberChange, token) }
+        if message.byteCount > Self.maxUncheckedListByteCount { try check(.memberChange, token) }
         let request = try decode(MemberAddRequest.self, message)
         node.members.add(peerURLs: request.peerURLs, isLearner: request.isLearner, from: sender(token), token)
     }
@@ -266,6 +268,13 @@ extension EtcdServices {
         let request = try decode(DowngradeRequest.self, message)
         try check(.downgrade, token)
         node.versions.downgrade(request, token)
+    }
+}
+
+extension EtcdMethod {
+    /// Returns whether a message is decoded only for a user, if authentication is enabled.
+    func needsUser(forByteCount byteCount: Int) -> Bool {
+        byteCount > (self == .txn ? EtcdServices.maxUncheckedListByteCount : EtcdServices.maxUncheckedByteCount)
     }
 }
 

@@ -374,6 +374,9 @@ package final class EtcdServices: CallHandler {
     private func deliver(_ message: RawSpan, _ call: CallID, _ stream: any StreamService) {
         if let audit, !audit.acceptsRequests { return fail(call, AuditTrail.unavailable) }
         do throws(EtcdError) {
+            if message.byteCount > Self.maxUncheckedByteCount {
+                try node.check(.largeMessage, responder.sender(of: call))
+            }
             try stream.received(message, call)
             audit?.streamReceived(call, message, nil)
             updateReads(call, stream)

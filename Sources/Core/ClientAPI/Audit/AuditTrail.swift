@@ -38,11 +38,11 @@ final class AuditTrail {
         entries[call] = entry(call, method, message)
     }
 
-    /// Adds the keys of a large transaction to its record. Decoding it earlier would let strangers occupy the loop.
-    func largeTxnAccepted(_ call: CallID, _ message: RawSpan) {
+    /// Adds the subject of a large message to its record, if its user was unknown at its arrival.
+    func largeMessageAccepted(_ call: CallID, _ method: EtcdMethod, _ message: RawSpan) {
         guard entries[call]?.lacksSubject == true else { return }
         entries[call]?.lacksSubject = false
-        entries[call]?.record.request += AuditSubject(.txn, message, decoder).members
+        entries[call]?.record.request += AuditSubject(method, message, decoder).members
     }
 
     /// Writes the record of a unary call before its response is sent. Does nothing for other calls.
@@ -65,7 +65,7 @@ final class AuditTrail {
             return
         }
         var error = error
-        if method == .watch {
+        if method == .watch, mayDecode(message, method, from: responder.sender(of: call)) {
             guard case .create(let create)? = (try? decoder.decode(WatchRequest.self, message))?.requestUnion else {
                 return
             }
@@ -99,10 +99,15 @@ final class AuditTrail {
         if let name = responder.certificateName(of: call), !name.isEmpty { request.add("common_name", text: name) }
         let sender = responder.sender(of: call)
         if case .user(let name, _) = sender, !name.isEmpty { request.add("user", text: name) }
-        let isLargeTxn = method == .txn && message.byteCount > EtcdServices.maxUncheckedByteCount
-        if !isLargeTxn { request += AuditSubject(method, message, decoder).members }
+        let hasSubject = mayDecode(message, method, from: sender)
+        if hasSubject { request += AuditSubject(method, message, decoder).members }
         return Entry(
-            record: AuditRecord(request: request), lacksUser: sender == .invalidToken, lacksSubject: isLargeTxn)
+            record: AuditRecord(request: request), lacksUser: sender == .invalidToken, lacksSubject: !hasSubject)
+    }
+
+    /// Decoding the large messages of strangers would let them occupy the loop.
+    private func mayDecode(_ message: RawSpan, _ method: EtcdMethod, from sender: Sender) -> Bool {
+        !method.needsUser(forByteCount: message.byteCount) || (try? node.check(.largeMessage, sender)) != nil
     }
 }
 
