@@ -134,7 +134,7 @@ package func startThread(name: String, _ body: @escaping @Sendable () -> Void) {
 }
 
 /// Starts a thread like `startThread`, and returns 0 or the system's error number.
-func createThread(name: String, _ body: @escaping @Sendable () -> Void) -> Int32 {
+package func createThread(name: String, _ body: @escaping @Sendable () -> Void) -> Int32 {
     final class Start: Sendable {
         let name: String
         let body: @Sendable () -> Void

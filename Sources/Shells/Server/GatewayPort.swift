@@ -8,11 +8,17 @@ internal import Synchronization
 package final class GatewayPort: Sendable {
     private let gateway: JSONGateway
     private let post: @Sendable (GatewayEvent) -> Void
+    private let conversions: ConversionQueue?
     private let lastNumber = Atomic<GatewayRequest.Number>(0)
 
-    /// - Parameter post: Schedules an event for `GatewayTransport.deliver`.
-    package init(gateway: JSONGateway, post: @escaping @Sendable (GatewayEvent) -> Void) {
+    /// - Parameters:
+    ///   - conversions: Takes the long texts; nil converts all of them on the caller's thread.
+    ///   - post: Schedules an event for `GatewayTransport.deliver`.
+    package init(
+        gateway: JSONGateway, conversions: ConversionQueue? = nil, post: @escaping @Sendable (GatewayEvent) -> Void
+    ) {
         self.gateway = gateway
+        self.conversions = conversions
         self.post = post
     }
 
@@ -36,14 +42,33 @@ package final class GatewayPort: Sendable {
     /// Starts the call for a request, and returns the observer of its client.
     package func open(_ exchange: HTTPExchange, _ route: GatewayRoute) -> @Sendable (HTTPExchange.Event) -> Void {
         let number = lastNumber.add(1, ordering: .relaxed).newValue
-        if let request = gateway.open(exchange, route, number: number) { post(.opened(request)) }
-        return { [gateway, post] event in
+        convert(byteCount: exchange.request.body.count, number, peer: exchange.peer) { [gateway, post] in
+            if let request = gateway.open(exchange, route, number: number) { post(.opened(request)) }
+        } reject: { [gateway] in
+            gateway.reject(exchange, route, number: number)
+        }
+        return { [self, peer = exchange.peer] event in
             switch event {
             case .accepted: post(.accepted(number))
             case .message(let message):
-                for event in gateway.events(message, route, number: number) { post(event) }
-            case .closed: post(.closed(number))
+                convert(byteCount: message.count, number, peer: peer) { [gateway, post] in
+                    for event in gateway.events(message, route, number: number) { post(event) }
+                } reject: { [post] in
+                    post(.dropped(number))
+                }
+            case .closed:
+                guard let conversions else { return post(.closed(number)) }
+                conversions.cancel(number: number) { [post] in post(.closed(number)) }
             }
         }
+    }
+
+    private func convert(
+        byteCount: Int, _ number: GatewayRequest.Number, peer: String, _ convert: @escaping @Sendable () -> Void,
+        reject: @escaping @Sendable () -> Void
+    ) {
+        guard let conversions, byteCount > ConversionQueue.maxShortByteCount else { return convert() }
+        let host = String(peer[..<(peer.lastIndex(of: ":") ?? peer.endIndex)])
+        conversions.add(.init(number: number, convert: convert, reject: reject), byteCount: byteCount, client: host)
     }
 }

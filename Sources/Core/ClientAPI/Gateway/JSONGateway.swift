@@ -69,6 +69,11 @@ package struct JSONGateway: Sendable {
         }
     }
 
+    /// Rejects a request because of overload, without converting it.
+    package func reject(_ exchange: HTTPExchange, _ route: GatewayRoute, number: GatewayRequest.Number) {
+        GatewayRequest(number: number, route: route, exchange: exchange, messages: []).fail(.overloaded, hasSent: false)
+    }
+
     /// Converts a message of a WebSocket connection to events of its stream. As in etcd, invalid JSON ends the client's
     /// side of the stream.
     package func events(_ message: Bytes, _ route: GatewayRoute, number: GatewayRequest.Number) -> [GatewayEvent] {
