@@ -201,8 +201,7 @@ extension HTTP2Filter {
 
     /// Sends the backend's window updates once they reach a 64th of the client's window.
     ///
-    /// The core updates the window after each message. A separate write for that frame makes a renewal a fifth more
-    /// expensive.
+    /// The core updates the window after each message. That frame would need a separate write for each renewal.
     func updateWindow(of stream: inout Stream, _ id: UInt32) {
         guard stream.windowIncrease > stream.inputWindow / 64 else { return }
         stream.inputWindow += stream.windowIncrease
