@@ -8,6 +8,8 @@ package struct RoundRobinQueue<Element> {
     @usableFromInline var queues: [UInt64: Deque<Element>] = [:]
     /// The networks with elements, in the order of their turns.
     @usableFromInline var networks = Deque<UInt64>()
+    /// The last queue that became empty. Reusing it saves an allocation for each turn of a client.
+    @usableFromInline var spare = Deque<Element>()
     @usableFromInline package internal(set) var count = 0
 
     package init() {}
@@ -16,8 +18,10 @@ package struct RoundRobinQueue<Element> {
 
     /// - Parameter network: The client's `ConnectionOrigin.network`.
     @inlinable package mutating func append(_ element: Element, from network: UInt64) {
-        if queues[network] == nil { networks.append(network) }
-        queues[network, default: Deque()].append(element)
+        var queue = queues.removeValue(forKey: network) ?? exchange(&spare, with: Deque())
+        if queue.isEmpty { networks.append(network) }
+        queue.append(element)
+        queues[network] = queue
         count += 1
     }
 
@@ -29,12 +33,14 @@ package struct RoundRobinQueue<Element> {
 
     /// Removes the next element; nil if there is none.
     @inlinable package mutating func next() -> Element? {
-        guard let network = networks.popFirst() else { return nil }
-        let next = queues[network]?.popFirst()
+        // Changing the queue inside the dictionary would allocate memory.
+        guard let network = networks.popFirst(), var queue = queues.removeValue(forKey: network) else { return nil }
+        let next = queue.popFirst()
         count -= 1
-        if queues[network]?.isEmpty != false {
-            queues[network] = nil
+        if queue.isEmpty {
+            spare = queue
         } else {
+            queues[network] = queue
             networks.append(network)
         }
         return next
