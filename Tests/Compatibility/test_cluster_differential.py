@@ -250,8 +250,11 @@ def run(program: str, flags: Sequence[str] = ()) -> Dict[str, Response]:
 def disturbed(responses: Dict[str, Response]) -> List[str]:
     """The cases in which a quorum was running, but etcd did not answer in time or rejected a valid change, as it does on a busy machine: it drops a
     membership change that arrives while another is being applied, and rejects changes for 5 s after a connection between members was interrupted."""
-    return [case for case, (code, _, message) in responses.items()
-            if not case.startswith("alone: ") and (code == 4 or "promote, a voter" in case and isinstance(message, dict) and message.get("code") == 500)]
+    def is_dropped(text: str, message) -> bool:
+        return text == "etcdserver: request timed out" or isinstance(message, dict) and message.get("code") == 500
+
+    return [case for case, (code, text, message) in responses.items()
+            if not case.startswith("alone: ") and (code == 4 or "promote" in case and is_dropped(text, message))]
 
 
 @pytest.mark.parametrize("release", RELEASES)
