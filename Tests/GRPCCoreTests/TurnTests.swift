@@ -60,7 +60,7 @@ import Testing
     }
 
     /// Without turns, the server would take all calls of the flood first, because they have arrived first.
-    /// Without turns by address, it would first serve each connection of the flood.
+    /// Without turns by address, the server would first serve each connection of the flood.
     @Test(arguments: [1, 20]) func aFloodDoesNotDelayOtherConnections(connectionCount: Int) throws {
         func call(_ stream: UInt32) -> Bytes {
             Frames.headers(path: TestMethod.hold.path, stream: stream)

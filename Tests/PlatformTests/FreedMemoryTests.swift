@@ -26,7 +26,7 @@ private func faultCountOfReuse() -> Int {
     return faultCount() - before
 }
 
-/// Each test has its own process, because other threads would change the state of the heap.
+/// The test runs in a separate process, because other threads would change the heap.
 @Suite struct FreedMemoryTests {
     @Test func freedMemoryIsReused() async {
         await #expect(processExitsWith: .success) {

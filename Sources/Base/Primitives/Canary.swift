@@ -163,7 +163,7 @@
     case proposalsExceedLimit
     /// A queue that one client has filled also rejects the others.
     case fullQueueRejectsAll
-    /// Long ranges continue in the order of their arrival, whichever client has sent them.
+    /// Long ranges continue in the order of their arrival, regardless of their clients.
     case rangesIgnoreTurns
     /// Any number of long ranges keep their views while they wait.
     case waitingRangesKeepViews

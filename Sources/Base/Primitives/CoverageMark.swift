@@ -83,7 +83,7 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case nodeLongTxnWaited
     /// A long range waited without its view, and started again.
     case nodeLongRangeRestarted
-    /// A long range released its view after its first job, because too many ranges were waiting with theirs.
+    /// A long range released its view after its first job, because too many ranges were waiting.
     case nodeLongRangeUnpinned
     /// A former leader stopped revoking leases.
     case nodeLeaseClockStopped

@@ -96,7 +96,7 @@ package final class Admission {
         let messageByteCount: Int
     }
 
-    /// Number of bytes from which on a request that reads them is large.
+    /// Minimum number of bytes that a large request reads.
     private static let largeByteCount = 256 << 10
     /// The writes of five members must fit into the leader's log, which drops forwarded proposals when it is full.
     private static let logShareCount = 6
@@ -335,7 +335,7 @@ extension EtcdServices {
         }
     }
 
-    /// Returns the name under which the client of a long read takes turns.
+    /// Returns the client name of a long read, for fair queueing.
     func clientName(of token: RequestToken) -> String {
         guard let caller = token.requester == .lock ? locks.caller(token) : token, caller.requester == .call else {
             return "member"

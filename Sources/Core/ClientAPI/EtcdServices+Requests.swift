@@ -10,8 +10,8 @@ internal import Store
 /// The unary methods. Each decodes and validates its request, and passes it to the node or to the lock manager, whose
 /// responses arrive in `respond(to:_:)`.
 extension EtcdServices {
-    /// Maximum size in bytes of a message that is examined before its sender. A megabyte of tiny fields takes 25 ms of
-    /// the loop's time, and a kilobyte when it is compressed.
+    /// Maximum size in bytes of a message that is decoded without a user. A megabyte of tiny fields takes 25 ms of
+    /// the loop's time, and gzip reduces it to a kilobyte.
     static let maxUncheckedByteCount = 64 << 10
     /// The same for a transaction or a new member, whose operations and URLs take a millisecond per kilobyte.
     static let maxUncheckedListByteCount = 1 << 10

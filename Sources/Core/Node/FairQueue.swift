@@ -124,7 +124,7 @@ package struct FairQueue<Request> {
         return nil
     }
 
-    /// Puts a changed client back, unless it has no requests.
+    /// Stores a changed client, unless it has no requests.
     private mutating func store(_ client: Client, name: String) {
         if let size = client.size {
             clients[name] = client

@@ -49,7 +49,7 @@ extension GRPCServer {
         }
     }
 
-    /// Serves as many turns as connections wait, until the poll's time is over. Returns the number of completions.
+    /// Serves waiting connections until the poll's time limit. Returns the number of completions.
     func serveConnections<Handler: CallHandler>(_ handler: Handler) -> Int {
         var completions = deliverEarlyMessages(handler) + deliverRequests(handler)
         for _ in 0..<turns.count {

@@ -14,7 +14,7 @@ internal import Store
 /// ranges keep their view and their partial response; the others start again. Long records are lent to a response, so
 /// its view stays pinned until it is sent.
 package final class LongRanges: Component {
-    /// All that a range needs to start.
+    /// The arguments of a range, which are kept for a restart.
     struct Read {
         let request: RangeRequest
         let sender: Sender
@@ -32,7 +32,7 @@ package final class LongRanges: Component {
         let job: RangeJob?
     }
 
-    /// Number of ranges that wait after their first job, from which on further ones release their views.
+    /// Maximum number of ranges that keep their views while they wait after their first job.
     private static let maxPinnedCount = 16
     /// Limit in bytes of the requests in each queue. `Admission` underestimates ranges with filters or of deleted keys,
     /// which could otherwise take the capacity of the small ranges.

@@ -10,7 +10,7 @@ package final class RangeStreams: Component {
     /// A stream whose read revision is known.
     private final class Stream {
         var cursor: RangeCursor
-        /// The name under which it takes turns.
+        /// The client name, for fair queueing.
         let client: String
         /// Maximum number of records in the next chunk.
         private var chunkRecordCount = RangeStreams.firstChunkRecordCount

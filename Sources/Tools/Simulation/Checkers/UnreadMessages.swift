@@ -23,7 +23,7 @@ struct UnreadMessages {
     private var hasChangedRecords = false
 
     var isEmpty: Bool { messages.isEmpty }
-    /// Number of messages with lent records, each of which pins a view.
+    /// Number of messages with lent records. Each pins a view.
     var lentCount: Int { messages.count { $0.lent != nil } }
 
     /// Holds a message of the gateway.

@@ -9,7 +9,7 @@ internal import Primitives
 /// * Every successful list has all records.
 /// * A write that is rejected as too large is not executed.
 /// * A modest client can list the records again soon after each burst.
-/// * Its lists take turns with those of the greedy clients, however many these have sent.
+/// * Only a limited number of greedy lists overtake a list of the modest client.
 struct ReadFlood {
     private enum Purpose {
         case modestList
