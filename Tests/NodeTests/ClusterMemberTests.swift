@@ -374,6 +374,26 @@ import Testing
         cluster.close()
     }
 
+    /// The removed member has stopped, so the other one cannot commit the removal again after a restart.
+    @Test(arguments: [true, false]) func theLastVoterRestartsAfterItHasConfirmedARemoval(isLeader: Bool) throws {
+        let cluster = try steadyCluster(2)
+        let (leader, follower) = (try cluster.theLeader(), try cluster.followers()[0])
+        let (stays, removed) = isLeader ? (leader, follower.node.memberID) : (follower, leader.node.memberID)
+        let id = stays.node.memberID
+        cluster.stalledStores.insert(id)
+        let token = remove(cluster, removed, through: stays)
+        while !stays.hasResponse(token) {
+            cluster.collect()
+            if !cluster.deliver() { try #require(cluster.up.first { !$0.logJobs.isEmpty }).runLog() }
+        }
+        #expect(try stays.reply(to: token)?.get() != nil)
+        cluster.crash(removed)
+        cluster.crash(id)
+        try cluster.start(id)
+        #expect(try cluster.elect().node.memberID == id)
+        cluster.close()
+    }
+
     @Test func aStoppedMemberCanBeRemoved() throws {
         let cluster = try steadyCluster()
         let leader = try cluster.theLeader()

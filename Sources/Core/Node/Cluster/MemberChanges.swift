@@ -22,6 +22,12 @@ package final class MemberChanges: Component {
         var hasCaughtUp = false
     }
 
+    private enum Stage {
+        case proposed(requestID: UInt64)
+        /// A removal that has left this member as the sole voter waits until the synced commit index includes it.
+        case applied(LogIndex, EncodedResponse)
+    }
+
     private let state: NodeState
     private let peers: Peers
     private let leadership: Leadership
@@ -29,8 +35,8 @@ package final class MemberChanges: Component {
     private let reads: Reads
     /// In the order of their deadlines.
     private var waiting: Deque<Waiter> = []
-    /// The change in the log, with its request ID; nil if there is none, or if its client has timed out.
-    private var proposed: (requestID: UInt64, waiter: Waiter)?
+    /// The change in the log; nil if there is none, or if its client has timed out.
+    private var proposed: (stage: Stage, waiter: Waiter)?
 
     /// Maximum number of waiting changes. Further ones are rejected.
     private static let maxWaitingCount = 1000
@@ -158,7 +164,7 @@ package final class MemberChanges: Component {
                     waiting.prepend(next)
                     return
                 }
-                proposed = (requestID, next)
+                proposed = (.proposed(requestID: requestID), next)
             } catch {
                 reject(next, error)
             }
@@ -221,20 +227,30 @@ package final class MemberChanges: Component {
     /// Responds to the client whose change was applied or rejected, if it still waits. The response contains the
     /// current members.
     func complete(_ requestID: UInt64, _ result: Result<EncodedResponse, EtcdError>) {
-        guard let proposed, proposed.requestID == requestID else { return }
-        self.proposed = nil
-        let waiter = proposed.waiter
+        guard case (.proposed(requestID), let waiter)? = proposed else { return }
+        proposed = nil
         switch (result, waiter.change) {
         case (.success, .add(let member)):
             var response = MemberAddResponse()
             response.member = member.message
             response.members = state.applier.cluster.members.map(\.message)
             respond(waiter, response)
+        case (.success(let response), .remove) where state.raft.configuration.isSoleVoter(state.memberID):
+            proposed = (.applied(state.raft.log.appliedIndex, response), waiter)
+            logSynced()
         case (.success(let response), let change):
             if case .promote = change { state.measurements.promoted() }
             state.respond(waiter.token, .success(response))
         case (.failure(let error), _): reject(waiter, error)
         }
+    }
+
+    /// Confirms a removal once a restart of the sole voter would find it committed.
+    func logSynced() {
+        guard case (.applied(let index, let response), let waiter)? = proposed, index <= state.log.syncedCommitIndex
+        else { return }
+        proposed = nil
+        state.respond(waiter.token, .success(response))
     }
 
     /// The header of cluster responses has no revision (etcd v3.6 `server/etcdserver/api/v3rpc/member.go`).

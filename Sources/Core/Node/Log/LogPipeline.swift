@@ -34,10 +34,13 @@ struct LogPipeline {
     private var loggedHardState: HardState
     /// Term of the last synced state.
     private(set) var syncedTerm: Term
+    /// Commit index of the last synced state.
+    private(set) var syncedCommitIndex: LogIndex
 
     init(hardState: HardState) {
         loggedHardState = hardState
         syncedTerm = Term(hardState.term)
+        syncedCommitIndex = LogIndex(hardState.commit)
     }
 
     var isWriting: Bool { inFlight != nil }
@@ -118,6 +121,7 @@ struct LogPipeline {
             unreachable("the completed batch is not the one in flight")
         }
         syncedTerm = batch.mark.term
+        syncedCommitIndex = LogIndex(loggedHardState.commit)
         defer {
             inFlight = nil
             heldInFlight = []

@@ -30,6 +30,8 @@ final class Replication: Component {
     private let snapshotRecords: SnapshotRecords
     private let peerSnapshots: PeerSnapshots
     private let installer: SnapshotInstaller
+    /// Whether an entry of the current round has made this member the sole voter.
+    private var hasBecomeSoleVoter = false
 
     init(
         _ state: NodeState, clock: RaftClock, proposals: Proposals, backend: Backend, quota: QuotaGuard, reads: Reads,
@@ -72,6 +74,7 @@ final class Replication: Component {
         let (batch, messages) = state.log.synced(lastIndex)
         state.raft.synced(batch.mark)
         if batch.installation != nil { installer.recorded() }
+        members.logSynced()
         if !messages.isEmpty { sendSynced(messages) }
     }
 
@@ -105,7 +108,8 @@ final class Replication: Component {
         if !messages.isEmpty { sendSynced(messages) }
         apply(round.committedEntries)
         // The store does not show that the waiting entries are committed, and `--force-new-cluster` must keep them.
-        if backend.isFull { state.log.syncCommitIndex(round.mark) }
+        // After a restart, a sole voter could not commit the removal of the other voter again.
+        if exchange(&hasBecomeSoleVoter, with: false) || backend.isFull { state.log.syncCommitIndex(round.mark) }
         guard !state.isStopped else { return }
         reads.receive(round.readStates)
         peerSnapshots.request(for: round.snapshotRequests)
@@ -151,6 +155,7 @@ final class Replication: Component {
         if let configuration = outcome.confState {
             state.raft.adopt(configuration)
             peers.membersChanged()
+            hasBecomeSoleVoter = configuration.isSoleVoter(state.memberID)
         }
         snapshotRecords.applied(entry)
         if outcome.forcesSnapshot { snapshotRecords.forcedIndex = LogIndex(entry.index) }
@@ -266,8 +271,7 @@ final class RaftClock: Component {
     /// Starts to participate in Raft. If this member is the only voter, it campaigns at once.
     func start() {
         isRunning = true
-        let configuration = state.raft.configuration
-        if configuration.voters == [state.memberID.rawValue] && configuration.votersOutgoing.isEmpty {
+        if state.raft.configuration.isSoleVoter(state.memberID) {
             state.raft.campaign()
         } else if state.settings.advancesFirstElection {
             advanceDeadline = state.now + Self.advancePeriod

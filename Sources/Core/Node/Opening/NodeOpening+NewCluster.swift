@@ -66,7 +66,7 @@ extension WALContents {
 
 extension ConfState {
     /// Returns whether the member is the only voter.
-    fileprivate func isSoleVoter(_ id: MemberID) -> Bool { voters == [id.rawValue] && votersOutgoing.isEmpty }
+    func isSoleVoter(_ id: MemberID) -> Bool { voters == [id.rawValue] && votersOutgoing.isEmpty }
 }
 
 /// The cluster of a member whose data directory is empty. If there is a log, it contains this information, and this
