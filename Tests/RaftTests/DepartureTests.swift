@@ -60,7 +60,7 @@ import Testing
             response.context = heartbeat.context
             raft.step(response)
         }
-        return round.readStates + raft.takeReadStates()
+        return round.readStates + raft.takeEffects().readStates
     }
 
     /// The previous leader may have committed entries that the new one only knows as committed after an entry of its

@@ -57,12 +57,6 @@ extension Raft {
         return taken
     }
 
-    /// Returns the results of reads since they were last taken. Reads need not wait for the other effects of a round.
-    package mutating func takeReadStates() -> [ReadState] {
-        defer { effects.readStates = [] }
-        return effects.readStates
-    }
-
     /// Reports that all rounds up to and including the round of `mark` are written and synced.
     package mutating func synced(_ mark: SyncMark) {
         log.markSynced(through: mark.lastIndex, in: mark.round)

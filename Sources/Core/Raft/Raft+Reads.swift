@@ -8,9 +8,7 @@ extension Raft {
     /// different context.
     package mutating func readIndex(context: UInt64) throws(ProposalError) {
         switch role {
-        case .leader:
-            reads.add(.local(context: context))
-            if tracker.isSoleVoter(id) { startReadRound() }
+        case .leader: reads.add(.local(context: context))
         case .follower where leader != .none:
             var entry = RaftEntry()
             entry.data = Bytes(bigEndian: context)

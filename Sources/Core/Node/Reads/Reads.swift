@@ -111,11 +111,11 @@ package final class Reads: Component {
     /// and across restarts.
     private func requestReadIndex() throws(Raft.ProposalError) {
         let context = Canary.readIndexNumberReused.isChosen ? state.memberID.rawValue : state.requestIDs.next()
-        try state.raft.readIndex(context: context)
+        // A sole voter does not wait for the next round of effects, which may have to wait for a sync.
+        let index = state.raft.immediateReadIndex
+        if index == nil { try state.raft.readIndex(context: context) }
         pending.requested(context, now: state.now)
-        // If this is the only member, the result is available at once. Take it here, because the next round of effects
-        // may have to wait for a sync.
-        receive(state.raft.takeReadStates())
+        if let index { pending.received(context, index: index) }
     }
 
     /// Handles read indexes from Raft.
