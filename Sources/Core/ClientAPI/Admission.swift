@@ -347,8 +347,7 @@ extension EtcdServices {
     private func identity(of call: CallID) -> String {
         if case .user(let name, _) = responder.sender(of: call), !name.isEmpty { return "user \(name.text)" }
         if let name = responder.certificateName(of: call), !name.isEmpty { return "certificate \(name.text)" }
-        let address = RequestStats.address(ofPeer: responder.transport(of: call).peer(call) ?? "")
-        return "address \(address[..<(address.lastIndex(of: ":") ?? address.endIndex)])"
+        return "address \(ClientAddress(peer: responder.transport(of: call).peer(call) ?? "").host)"
     }
 
     /// Estimates the bytes of the records in a range; 0 unless the sender may read them. The metrics and the waits of
@@ -359,10 +358,7 @@ extension EtcdServices {
     }
 
     func estimatedByteCount(key: Bytes, rangeEnd: Bytes, from sender: Sender) -> Int {
-        var range = RangeRequest()
-        range.key = key
-        range.rangeEnd = rangeEnd
-        return estimatedByteCount(of: range, from: sender)
+        estimatedByteCount(of: RangeRequest(key: key, rangeEnd: rangeEnd), from: sender)
     }
 
     /// Returns the estimate for the compares and the more expensive branch.

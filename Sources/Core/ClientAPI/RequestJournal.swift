@@ -205,7 +205,7 @@ package struct RequestStats: Sendable, Equatable {
     /// - Parameter peer: The client's address as the gRPC core formats it, such as `ipv4:127.0.0.1:49152`.
     init(method: EtcdMethod, peer: String, nanoseconds: UInt64) {
         self.method = method.path
-        remote = Self.address(ofPeer: peer)
+        remote = ClientAddress(peer: peer).text
         self.nanoseconds = nanoseconds
     }
 
@@ -242,14 +242,6 @@ package struct RequestStats: Sendable, Equatable {
         content = RequestText.text(method, summary)
     }
 
-    /// Returns a client's address, `host:port` or `@`, from the gRPC core's format.
-    static func address(ofPeer peer: String) -> String {
-        if peer.hasPrefix("unix") { return "@" }
-        guard peer.hasPrefix("ipv") else { return peer }
-        // The gRPC core escapes the brackets of IPv6 addresses.
-        return String(peer.dropFirst("ipv4:".count)).replacing("%5B", with: "[").replacing("%5D", with: "]")
-    }
-
     /// Returns a number in an encoded response, or 0 if the field is missing.
     private static func number(inField number: UInt64, of message: Bytes) -> UInt64 {
         var position = 0
@@ -259,4 +251,23 @@ package struct RequestStats: Sendable, Equatable {
         }
         return 0
     }
+}
+
+/// The address of a client.
+package struct ClientAddress {
+    /// `host:port`, or `@` for a Unix socket.
+    let text: String
+
+    /// - Parameter peer: In the format of `CallTransport.peer`.
+    package init(peer: String) {
+        if peer.hasPrefix("ipv") {
+            // The gRPC core escapes the brackets of IPv6 addresses.
+            text = String(peer.dropFirst("ipv4:".count)).replacing("%5B", with: "[").replacing("%5D", with: "]")
+        } else {
+            text = peer.hasPrefix("unix") ? "@" : peer
+        }
+    }
+
+    /// The address without its port, which all connections of the client share.
+    package var host: String { String(text[..<(text.lastIndex(of: ":") ?? text.endIndex)]) }
 }

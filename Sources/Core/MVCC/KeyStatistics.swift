@@ -1,5 +1,5 @@
 package import EtcdMessages
-internal import Primitives
+package import Primitives
 
 /// Sizes and write rates of prefixes, from a snapshot of the index. It reads no records, and can be used on any thread.
 package struct KeyStatistics: Sendable {
@@ -123,13 +123,14 @@ extension MVCCStore {
         }
         return byteCount / count * Int(request.limit) + sortedByteCount
     }
+}
 
-    /// Estimates the bytes of the records that a deletion removes, as for a range.
-    package func estimatedByteCount(of request: DeleteRangeRequest) -> Int {
-        var range = RangeRequest()
-        range.key = request.key
-        range.rangeEnd = request.rangeEnd
-        return estimatedByteCount(of: range)
+extension RangeRequest {
+    /// A request for the keys of a deletion or a comparison.
+    package init(key: Bytes, rangeEnd: Bytes) {
+        self.init()
+        self.key = key
+        self.rangeEnd = rangeEnd
     }
 }
 

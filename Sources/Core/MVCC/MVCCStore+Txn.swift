@@ -70,7 +70,8 @@ extension MVCCStore {
             switch operation {
             case .range(let range) where range.revision == 0 && !range.keysOnly && !range.hasFilter:
                 byteCount += estimatedByteCount(of: range)
-            case .deleteRange(let deletion) where deletion.prevKv: byteCount += estimatedByteCount(of: deletion)
+            case .deleteRange(let deletion) where deletion.prevKv:
+                byteCount += estimatedByteCount(of: RangeRequest(key: deletion.key, rangeEnd: deletion.rangeEnd))
             default: break
             }
         }

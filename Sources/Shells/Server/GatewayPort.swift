@@ -68,7 +68,7 @@ package final class GatewayPort: Sendable {
         reject: @escaping @Sendable () -> Void
     ) {
         guard let conversions, byteCount > ConversionQueue.maxShortByteCount else { return convert() }
-        let host = String(peer[..<(peer.lastIndex(of: ":") ?? peer.endIndex)])
+        let host = ClientAddress(peer: peer).host
         conversions.add(.init(number: number, convert: convert, reject: reject), byteCount: byteCount, client: host)
     }
 }

@@ -94,7 +94,7 @@ final class AuditTrail {
         var request = [
             JSONMember("method", .string(text: method.path)),
             JSONMember(
-                "remote", .string(text: RequestStats.address(ofPeer: responder.transport(of: call).peer(call) ?? ""))),
+                "remote", .string(text: ClientAddress(peer: responder.transport(of: call).peer(call) ?? "").text)),
         ]
         if let name = responder.certificateName(of: call), !name.isEmpty { request.add("common_name", text: name) }
         let sender = responder.sender(of: call)

@@ -62,7 +62,8 @@ package final class ClientProposals {
     private func hasTooLargeResponse(_ operation: RaftOperation, _ sender: Sender, _ token: RequestToken) -> Bool {
         let byteCount: Int
         switch operation {
-        case .deleteRange(let request) where request.prevKv: byteCount = state.mvcc.estimatedByteCount(of: request)
+        case .deleteRange(let request) where request.prevKv:
+            byteCount = state.mvcc.estimatedByteCount(of: RangeRequest(key: request.key, rangeEnd: request.rangeEnd))
         case .txn(let request) where request.listsRecords:
             // The compares must not cost time or reveal values before the permissions are checked.
             guard isPermitted(operation, sender) else { return false }
