@@ -16,6 +16,7 @@ from support.cluster import Cluster, Member, Settings
 from support.messages import SCHEMA, comparable, decode, encode, same_text
 from support.servers import RELEASES, flags_like, wait_until
 from traffic.comparison import Allowed, walk
+from traffic.runner import MEMBER_CHANGES, finish_member_change
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 BAD, UNUSED = b"http://127.0.0.1", b"http://127.0.0.1:1"
@@ -44,10 +45,16 @@ class RecordedCluster:
         self.names[member.peer_url.encode()] = f"<peer URL of {name}>"
         self.names[b"http://" + member.endpoint.encode()] = f"<client URL of {name}>"
 
+    def finish_member_change(self) -> None:
+        with self.cluster.members[0].client() as client:
+            finish_member_change(client)
+
     def call(self, case: str, member: Member, method: str, metadata=(), timeout: float = 12, **fields) -> dict:
         """Calls a member and records the response. Returns it, or an empty message after an error."""
         path = "/etcdserverpb." + method
         request, response, streams, _ = SCHEMA.methods[path]
+        if method in MEMBER_CHANGES and not case.startswith("alone: "):
+            self.finish_member_change()
         with member.client() as client:
             if streams:
                 code, text, responses = client.stream(path, [encode(request, fields)], timeout)
@@ -177,6 +184,8 @@ def peers(it: RecordedCluster) -> None:
     leader, follower, other = it.cluster.members
     for where, member in (("leader", leader), ("follower", follower)):
         for request in peer_port.requests(it.number, member.id, other.id, it.removed):
+            if "promote" in request[0]:
+                it.finish_member_change()
             it.responses[f"peer port of the {where}: {request[0]}"] = (0, "", peer_port.call(member, request, it.named_text))
 
 
@@ -247,25 +256,12 @@ def run(program: str, flags: Sequence[str] = ()) -> Dict[str, Response]:
     return recorded.responses
 
 
-def disturbed(responses: Dict[str, Response]) -> List[str]:
-    """The cases in which a quorum was running, but etcd did not answer in time or rejected a valid change, as it does on a busy machine: it drops a
-    membership change that arrives while another is being applied, and rejects changes for 5 s after a connection between members was interrupted."""
-    def is_dropped(text: str, message) -> bool:
-        return text == "etcdserver: request timed out" or isinstance(message, dict) and message.get("code") == 500
-
-    return [case for case, (code, text, message) in responses.items()
-            if not case.startswith("alone: ") and (code == 4 or "promote" in case and is_dropped(text, message))]
-
-
 @pytest.mark.parametrize("release", RELEASES)
 def test_responses_of_a_cluster(release: str) -> None:
     began, allowed = time.time(), Allowed(os.path.join(HERE, "clusters", "differences.txt"), release)
     other = os.environ.get("CLUSTER", "martlet")
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
         theirs, ours = (future.result() for future in [pool.submit(run, release), pool.submit(run, other, flags_like(release))])
-    if disturbed(theirs):
-        note(f"etcd runs again because of {disturbed(theirs)}")
-        theirs = run(release)
     errors = 0
     for case, (code, text, message) in theirs.items():
         response = ours.get(case, (-1, "not called", None))

@@ -10,7 +10,7 @@ from support.checks import check
 from support.messages import SCHEMA, comparable, decode, has_close_remaining_time, same_text
 from support.servers import OLDEST, is_since
 from traffic.cases import Response, Step
-from traffic.runner import REPEAT_SECONDS, Raw
+from traffic.runner import Raw
 
 TTL_SLACK = 2
 LIST = os.path.join(os.path.dirname(os.path.abspath(__file__)), "differences.txt")
@@ -63,12 +63,9 @@ def named(value: object, names: Dict[int, str]) -> object:
 
 
 def ttl_slack(expected: List[float], actual: List[float]) -> float:
-    """Returns by how many seconds two servers' remaining times to live can differ, given the times of their steps. Either server can be faster for a while.
-
-    A membership change that etcd ignores becomes an empty entry, which renews all of its leases. The step then lasts until the call is repeated."""
+    """Returns by how many seconds two servers' remaining times to live can differ, given the times of their steps. Either server can be faster for a while."""
     leads = [one - other for one, other in zip(expected, actual)]
-    renewal = max((start for start, end in zip(expected, expected[1:]) if end - start >= REPEAT_SECONDS), default=0)
-    return TTL_SLACK + max(leads) - min(leads) + renewal
+    return TTL_SLACK + max(leads) - min(leads)
 
 
 def differences(step: Step, expected: Response, actual: Response, slack: float = TTL_SLACK) -> List[Difference]:

@@ -7,13 +7,21 @@ from typing import Callable, Dict, List, Optional, Tuple
 import grpc
 
 from support.messages import SCHEMA, decode, encode, raw_fields
-from support.servers import SERVER, Server, wait_until
+from support.servers import Server, wait_until
 from traffic.cases import AssignedID, Step
 
 Raw = Tuple[int, str, object]  # code, text, and bytes (a list of them for a stream)
 PATIENCE = 4.0  # seconds to wait for an expected response
 SHORT = 0.2  # seconds to wait for an unexpected response
-REPEAT_SECONDS = 3  # after which a membership change is sent to etcd again
+MEMBER_CHANGES = {f"Cluster/Member{change}" for change in ("Add", "Remove", "Update", "Promote")}
+
+
+def finish_member_change(client) -> None:
+    """Returns when a leader accepts the next membership change.
+
+    etcd responds to a change before its Raft has recorded the end, and drops another change until then ("ignoring conf change"). Its next round of Raft
+    starts only afterwards, and a linearizable read needs such a round, even if the read is denied."""
+    client.unary("/etcdserverpb.KV/Range", encode("etcdserverpb.RangeRequest", {"key": b"barrier"}))
 
 
 class WatchStream:
@@ -91,9 +99,6 @@ class Runner:
 
     def __init__(self, server: Server) -> None:
         self.client = server.client()
-        # A real etcd sometimes ignores a membership change, because it has not recorded the end of the previous one yet ("ignoring conf change").
-        # These calls are repeated, which has no effect because all changes here are rejected. Calls to Martlet are not repeated.
-        self.ignores_changes = server.command[0] != SERVER
         self.assigned: Dict[str, int] = {"member": self.client.call("Maintenance/Status")["header"]["member_id"]}
         self.streams: Dict[str, WatchStream] = {}
         self.calls: Dict[str, grpc.Future] = {}
@@ -119,11 +124,9 @@ class Runner:
     # Unary calls
 
     def call(self, step: Step) -> Raw:
-        attempts = 4 if self.ignores_changes and "/Member" in step.path else 1
-        for _ in range(attempts):
-            response = self.client.unary(step.path, self.encoded(step), timeout=20 if attempts == 1 else REPEAT_SECONDS, metadata=self.metadata(step))
-            if response[0] != 4:
-                break
+        if step.path.removeprefix("/etcdserverpb.") in MEMBER_CHANGES:
+            finish_member_change(self.client)
+        response = self.client.unary(step.path, self.encoded(step), timeout=20, metadata=self.metadata(step))
         if step.stream and response[0] == 0:
             message = decode(SCHEMA.methods[step.path][1], response[2])
             self.assigned[step.stream] = message["ID"] if "ID" in message else int(message["key"].rpartition(b"/")[2], 16)
