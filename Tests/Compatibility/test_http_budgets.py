@@ -15,7 +15,7 @@ from support.certificates import openssl
 from support.checks import check
 from support.http2 import DATA, END_HEADERS, END_STREAM, HEADERS, PING, PREFACE, RST_STREAM, SETTINGS, WINDOW_UPDATE, field, frame, headers
 from support.http2_client import HTTP2Client
-from support.http_client import HTTPClient
+from support.http_client import HTTPClient, b64
 from support.ports import Certificates, SecureServer, free_endpoint, set_flag
 from support.servers import Server, log_records, wait_until
 
@@ -103,6 +103,21 @@ def test_memory_of_websockets(kind: str) -> None:
         megabytes = server.memory("RssAnon") >> 20
         check(f"{kind}: at least 100 connections are upgraded", upgrades >= 100, upgrades)
         check(f"{kind} of WebSocket connections need at most 160 MB of 512", megabytes <= 160, f"{megabytes} MB")
+
+
+def test_long_json_texts() -> None:
+    """Each text has 700,000 empty objects, whose conversion takes about a second. Their queue holds 32 MiB."""
+    endpoint, text = free_endpoint(), b'{"compare":[' + b"{}," * 700_000 + b"{}]}"
+    server = Server(flags=["--listen-client-http-urls", f"http://{endpoint}"])
+    server.command[:0] = WITH_LITTLE_MEMORY
+    with server, HTTP2Client(endpoint, source="127.0.0.2") as greedy, HTTPClient(endpoint) as other:
+        streams = [greedy.open(headers({":method": "POST", ":path": "/v3/kv/txn"}), text) for _ in range(24)]
+        greedy.send(b"".join(frame(DATA, END_STREAM, stream.number) for stream in streams))
+        check("a client's texts beyond the queue are rejected", greedy.finish(streams[-1]).status == 429, streams)
+        response = other.call("kv/put", key=b64("k"), value=b64(bytes(100_000)))
+        assert greedy.ping()
+        waiting = [stream for stream in streams if not stream.blocks]
+        check("another client's text is converted before most of them", "header" in response and len(waiting) >= 4, (response, len(waiting)))
 
 
 def test_new_responses_do_not_replace_those_being_read(tmp_path: Path) -> None:

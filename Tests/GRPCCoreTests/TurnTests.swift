@@ -49,6 +49,37 @@ import Testing
         }
     }
 
+    @Test func aPollEndsAtItsLimitOfEvents() throws {
+        var settings = GRPCServerSettings()
+        settings.turnNanoseconds = 3600 * second
+        settings.maxEventCount = 1
+        try withServer(settings: settings) { server, _ in
+            let connections = (0..<3).map { _ in RawConnection(port: server.port) }
+            for connection in connections {
+                connection.write(
+                    Frames.preface + Frames.settings + Frames.headers(path: TestMethod.stream.path, stream: 1))
+            }
+            #expect(server.wait { $0.opened.count == 3 })
+            let (seen, isPaused, counts) = (server.seen, Mutexed(false), Mutexed([Int]()))
+            runOnThread {
+                server.perform { server, handler in
+                    isPaused.update { $0 = true }
+                    while isPaused.value { usleep(1000) }
+                    let opened = (0..<3).map { _ in
+                        server.poll(handler, timeoutNanoseconds: 0)
+                        return seen.value.opened.count
+                    }
+                    counts.update { $0 = opened }
+                }
+            }
+            while !isPaused.value { usleep(1000) }
+            for connection in connections { connection.write(Frames.headers(path: TestMethod.stream.path, stream: 3)) }
+            isPaused.update { $0 = false }
+            while counts.value.isEmpty { usleep(1000) }
+            withExtendedLifetime(connections) { #expect(counts.value == [4, 5, 6]) }
+        }
+    }
+
     @Test func aServerStopsWhileConnectionsArePaused() throws {
         let server = try TestServer(settings: oneStreamPerTurn)
         let connections = (0..<20).map { _ in RawConnection(port: server.port) }
