@@ -22,9 +22,12 @@ package struct RequestEncoder {
 
     private mutating func write(_ json: JSONValue, as id: MessageFormats.ID) throws(RequestEncodingError) {
         guard case .object(let members) = json else { throw .unexpected(json) }
+        if members.isEmpty { return }
         let fields = formats[id].fields
-        for (field, value) in zip(fields, try Self.values(of: fields, in: members)).reversed() {
-            guard let value, value != .null else { continue }
+        let values = try Self.values(of: fields, in: members)
+        for index in fields.indices.reversed() {
+            guard let value = values[index], value != .null else { continue }
+            let field = fields[index]
             if field.isRepeated { try writeRepeated(value, field) } else { try writeSingle(value, field) }
         }
     }
@@ -131,7 +134,9 @@ package struct RequestEncoder {
     private mutating func writeVarint(_ value: UInt64) {
         let start = reversed.count
         reversed.append(varint: value)
-        reversed[start...].reverse()
+        // Reversing a slice would allocate memory.
+        let last = reversed.count - 1
+        for offset in 0..<(reversed.count - start) / 2 { reversed.swapAt(start + offset, last - offset) }
     }
 }
 
