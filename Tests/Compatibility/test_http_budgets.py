@@ -106,18 +106,17 @@ def test_memory_of_websockets(kind: str) -> None:
 
 
 def test_long_json_texts() -> None:
-    """Each text has 700,000 empty objects, whose conversion takes about a second. Their queue holds 32 MiB."""
-    endpoint, text = free_endpoint(), b'{"compare":[' + b"{}," * 700_000 + b"{}]}"
+    """The texts have 2 MB and end together. Their queue holds 32 MiB for one address."""
+    endpoint, text = free_endpoint(), b'{"key":"aw==","unknown":[' + b"{}," * 700_000 + b"{}]}"
     server = Server(flags=["--listen-client-http-urls", f"http://{endpoint}"])
     server.command[:0] = WITH_LITTLE_MEMORY
-    with server, HTTP2Client(endpoint, source="127.0.0.2") as greedy, HTTPClient(endpoint) as other:
-        streams = [greedy.open(headers({":method": "POST", ":path": "/v3/kv/txn"}), text) for _ in range(24)]
+    with server, HTTP2Client(endpoint) as greedy, HTTPClient(endpoint) as other:
+        streams = [greedy.open(headers({":method": "POST", ":path": "/v3/kv/range"}), text) for _ in range(28)]
         greedy.send(b"".join(frame(DATA, END_STREAM, stream.number) for stream in streams))
-        check("a client's texts beyond the queue are rejected", greedy.finish(streams[-1]).status == 429, streams)
         response = other.call("kv/put", key=b64("k"), value=b64(bytes(100_000)))
-        assert greedy.ping()
-        waiting = [stream for stream in streams if not stream.blocks]
-        check("another client's text is converted before most of them", "header" in response and len(waiting) >= 4, (response, len(waiting)))
+        check("a shorter text from the same address is converted", "header" in response, response)
+        statuses = [greedy.finish(stream).status for stream in streams]
+        check("only the texts beyond the queue are rejected", statuses[0] == 200 and set(statuses) == {200, 429}, statuses)
 
 
 def test_new_responses_do_not_replace_those_being_read(tmp_path: Path) -> None:

@@ -3,17 +3,17 @@ internal import Platform
 internal import Primitives
 internal import Synchronization
 
-/// Converts the long JSON texts of the gateway on a separate thread, and lets their clients take turns.
+/// Converts the expensive JSON texts of the gateway on a separate thread, and lets their clients take turns.
 ///
-/// A megabyte of tiny values takes a second, and no user is known before the conversion. On the HTTP server's thread,
-/// a stranger could delay all other requests and probes. The thread exists only while there are jobs.
+/// A megabyte of tiny values takes up to half a second, and no user is known before the conversion. On the HTTP
+/// server's thread, a stranger could delay all other requests and probes. The thread exists only while there are jobs.
 package final class ConversionQueue: Sendable {
     /// The conversion of one text.
     package struct Job: Sendable {
         /// Number of the request, which has one job at a time.
         let number: UInt64
         let convert: @Sendable () -> Void
-        /// Called instead of `convert` if the queue has no room.
+        /// Called instead of `convert` if the queue has no room, or the job has waited too long.
         let reject: @Sendable () -> Void
 
         package init(number: UInt64, convert: @escaping @Sendable () -> Void, reject: @escaping @Sendable () -> Void) {
@@ -31,30 +31,40 @@ package final class ConversionQueue: Sendable {
     }
 
     private struct State {
-        var waiting: FairQueue<Job>
+        /// The deadlines are in nanoseconds of `clock`.
+        var waiting: FairQueue<(job: Job, deadline: UInt64)>
         var phase = Phase.idle
     }
 
-    /// Maximum length in bytes of a text that is converted without this queue.
-    static let maxShortByteCount = 16 << 10
+    /// Maximum `JSONGateway.conversionCost` of a text that is converted without this queue.
+    static let maxImmediateCost = 20 << 10
+    /// As long as the default timeout of a request.
+    private static let maxWaitNanoseconds: UInt64 = 7_000_000_000
 
     private let state: Mutex<State>
+    private let clock: @Sendable () -> UInt64
 
-    /// - Parameter maxByteCount: Memory of the waiting texts, at which a full queue displaces jobs (`FairQueue`).
-    package init(maxByteCount: Int) {
+    /// - Parameters:
+    ///   - maxByteCount: Memory of the waiting texts, at which a full queue displaces jobs (`FairQueue`).
+    ///   - clock: Returns monotonic nanoseconds.
+    package init(maxByteCount: Int, clock: @escaping @Sendable () -> UInt64) {
         state = Mutex(State(waiting: FairQueue(maxByteCount: maxByteCount / 2)))
+        self.clock = clock
     }
 
-    /// Adds the job for a text with a length in bytes.
-    package func add(_ job: Job, byteCount: Int, client: String) {
+    /// Adds the job for a text with a length in bytes and a `JSONGateway.conversionCost`.
+    package func add(_ job: Job, byteCount: Int, cost: Int, host: String) {
+        // A proxy has many clients. Its cheap texts do not wait behind those that cost eight times as much.
+        let client = "\(host) \(cost.leadingZeroBitCount / 3)"
         let (rejected, needsThread) = state.withLock { state in
             let rejected = state.waiting.add(
-                job, RequestToken(rawValue: job.number), client: client, cost: byteCount, messageByteCount: byteCount)
+                (job, clock() + Self.maxWaitNanoseconds), RequestToken(rawValue: job.number), client: client,
+                cost: cost, messageByteCount: byteCount)
             guard case .idle = state.phase else { return (rejected, false) }
             state.phase = .starting
             return (rejected, true)
         }
-        for other in rejected { other.reject() }
+        for other in rejected { other.job.reject() }
         // If the system rejects a thread, the caller does the work.
         if needsThread, createThread(name: "json", { [self] in run() }) != 0 { run() }
     }
@@ -70,10 +80,18 @@ package final class ConversionQueue: Sendable {
         if !isConverting { completion() }
     }
 
+    private func takeExpired() -> Job? {
+        state.withLock { state in
+            guard let oldest = state.waiting.oldest, oldest.deadline <= clock() else { return nil }
+            return state.waiting.remove(RequestToken(rawValue: oldest.job.number))?.job
+        }
+    }
+
     private func run() {
         while true {
+            while let job = takeExpired() { job.reject() }
             let (previous, job) = state.withLock { state in
-                let job = state.waiting.next()
+                let job = state.waiting.next()?.job
                 return (
                     exchange(&state.phase, with: job.map { .converting(number: $0.number, then: nil) } ?? .idle), job
                 )

@@ -12,7 +12,7 @@ package final class GatewayPort: Sendable {
     private let lastNumber = Atomic<GatewayRequest.Number>(0)
 
     /// - Parameters:
-    ///   - conversions: Takes the long texts; nil converts all of them on the caller's thread.
+    ///   - conversions: Takes the expensive texts; nil converts all of them on the caller's thread.
     ///   - post: Schedules an event for `GatewayTransport.deliver`.
     package init(
         gateway: JSONGateway, conversions: ConversionQueue? = nil, post: @escaping @Sendable (GatewayEvent) -> Void
@@ -42,7 +42,7 @@ package final class GatewayPort: Sendable {
     /// Starts the call for a request, and returns the observer of its client.
     package func open(_ exchange: HTTPExchange, _ route: GatewayRoute) -> @Sendable (HTTPExchange.Event) -> Void {
         let number = lastNumber.add(1, ordering: .relaxed).newValue
-        convert(byteCount: exchange.request.body.count, number, peer: exchange.peer) { [gateway, post] in
+        convert(exchange.request.body, number, peer: exchange.peer) { [gateway, post] in
             if let request = gateway.open(exchange, route, number: number) { post(.opened(request)) }
         } reject: { [gateway] in
             gateway.reject(exchange, route, number: number)
@@ -51,7 +51,7 @@ package final class GatewayPort: Sendable {
             switch event {
             case .accepted: post(.accepted(number))
             case .message(let message):
-                convert(byteCount: message.count, number, peer: peer) { [gateway, post] in
+                convert(message, number, peer: peer) { [gateway, post] in
                     for event in gateway.events(message, route, number: number) { post(event) }
                 } reject: { [post] in
                     post(.dropped(number))
@@ -64,11 +64,13 @@ package final class GatewayPort: Sendable {
     }
 
     private func convert(
-        byteCount: Int, _ number: GatewayRequest.Number, peer: String, _ convert: @escaping @Sendable () -> Void,
+        _ text: Bytes, _ number: GatewayRequest.Number, peer: String, _ convert: @escaping @Sendable () -> Void,
         reject: @escaping @Sendable () -> Void
     ) {
-        guard let conversions, byteCount > ConversionQueue.maxShortByteCount else { return convert() }
-        let host = ClientAddress(peer: peer).host
-        conversions.add(.init(number: number, convert: convert, reject: reject), byteCount: byteCount, client: host)
+        let cost = JSONGateway.conversionCost(of: text)
+        guard let conversions, cost > ConversionQueue.maxImmediateCost else { return convert() }
+        conversions.add(
+            .init(number: number, convert: convert, reject: reject), byteCount: text.count, cost: cost,
+            host: ClientAddress(peer: peer).host)
     }
 }

@@ -156,7 +156,9 @@ extension Server {
         }
         let monitoring = HTTPPort.monitoring(
             MonitoringRoutes.all, access: access, settings: configuration.clientHTTP, mailbox: mailbox)
-        let conversions = ConversionQueue(maxByteCount: configuration.clientHTTP.maxBufferedByteCount)
+        let conversions = ConversionQueue(maxByteCount: configuration.clientHTTP.maxBufferedByteCount) {
+            RealClock().monotonicNanoseconds()
+        }
         let api = GatewayPort(gateway: configuration.gateway, conversions: conversions) { mailbox.put(.gateway($0)) }
             .port(access: access, others: monitoring)
         let everything = http.sink(configuration.servesGateway ? api : monitoring)

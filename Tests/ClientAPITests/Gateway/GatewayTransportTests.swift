@@ -258,6 +258,14 @@ private final class TestHandler: CallHandler {
         #expect(try allocatedByteCount(messageCount: 8000) < 6 * allocatedByteCount(messageCount: 2000))
     }
 
+    @Test func manyValuesCostMoreThanALongString() {
+        let value = #"{"key":"aw==","value":"\#(String(repeating: "a", count: 16_000))"}"#
+        #expect(JSONGateway.conversionCost(of: Bytes(text: value)) == value.utf8.count + 128)
+        for text in ["{}", "[", "0,"] {
+            #expect(JSONGateway.conversionCost(of: Bytes(text: String(repeating: text, count: 500))) > 32_000)
+        }
+    }
+
     @Test func webSocketTokens() {
         func authorization(_ fields: [HTTPField]) -> [String] {
             gateway.gateway.request(replacedBy: HTTPRequest(method: "GET", path: "/v3/watch", fields: fields))

@@ -53,6 +53,13 @@ package struct JSONGateway: Sendable {
         return .route(route)
     }
 
+    /// Estimates the time for the conversion of a text, in units of the time for one byte of a string. Each value
+    /// costs as much as 64 such bytes.
+    package static func conversionCost(of text: Bytes) -> Int {
+        let valueCount = text.count { $0 == UInt8(ascii: "{") || $0 == UInt8(ascii: "[") || $0 == UInt8(ascii: ",") }
+        return text.count + 64 * valueCount
+    }
+
     /// Converts a request into a call. If the request is invalid, sends the error to the client and returns nil.
     package func open(
         _ exchange: HTTPExchange, _ route: GatewayRoute, number: GatewayRequest.Number
