@@ -105,9 +105,27 @@ def test_memory_of_websockets(kind: str) -> None:
         check(f"{kind} of WebSocket connections need at most 160 MB of 512", megabytes <= 160, f"{megabytes} MB")
 
 
+@pytest.mark.parametrize("resource", ["slots", "memory"])
+def test_one_address_cannot_keep_the_gateway(resource: str) -> None:
+    """The hostile client opens watches, or leaves bodies of 2 MB incomplete, until it is rejected."""
+    endpoint = free_endpoint()
+    server = Server(flags=["--listen-client-http-urls", f"http://{endpoint}"])
+    server.command[:0] = WITH_LITTLE_MEMORY
+    with server, contextlib.ExitStack() as stack, HTTPClient(endpoint) as other:
+        hostile = [stack.enter_context(HTTP2Client(endpoint, source="127.0.0.2")) for _ in range(2)]
+        block = headers({":method": "POST", ":path": "/v3/watch"})
+        if resource == "slots":
+            streams = [client.open(block, b'{"create_request":{"key":"aw=="}}', ends=True) for client in hostile for _ in range(480)]
+        else:
+            streams = [hostile[0].open(block, bytes(2_000_000)) for _ in range(40)]
+        assert hostile[resource == "slots"].wait(lambda: streams[-1].blocks) and streams[-1].status in (413, 503), streams[-1]
+        response = other.call("kv/put", key=b64("k"), value=b64(bytes(1_400_000)))
+        check(f"another address takes {resource} from a client that has all", "header" in response, response)
+
+
 def test_long_json_texts() -> None:
     """The texts have 2 MB and end together. Their queue holds 32 MiB for one address."""
-    endpoint, text = free_endpoint(), b'{"key":"aw==","unknown":[' + b"{}," * 700_000 + b"{}]}"
+    endpoint, text = free_endpoint(), b'{"key":"aw==","unknown":[' + b'"aaaaaaaaaaaaaaaaa",' * 100_000 + b"0]}"
     server = Server(flags=["--listen-client-http-urls", f"http://{endpoint}"])
     server.command[:0] = WITH_LITTLE_MEMORY
     with server, HTTP2Client(endpoint) as greedy, HTTPClient(endpoint) as other:

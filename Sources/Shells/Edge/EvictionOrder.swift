@@ -17,6 +17,8 @@ package struct EvictionOrder<Element> {
 
     package var count: Int { all.count }
 
+    package func count(of network: UInt64) -> Int { networks[network]?.count ?? 0 }
+
     /// The next connection to evict. Its network has more than half as many connections as any other, unless all have
     /// few.
     package var first: Element? { crowds.last?.oldest.flatMap { networks[$0]?.oldest } ?? all.oldest?.element }

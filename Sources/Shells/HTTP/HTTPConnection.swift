@@ -230,7 +230,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         waitStart = .now()
         if let rejection = head.rejection { return reject(rejection) }
         let byteCount = head.excessByteCount
-        guard table.reserveBuffer(byteCount: byteCount, heldByteCount: 0) else { return reject(.invalidRequest(431)) }
+        guard table.reserveBuffer(byteCount: byteCount, for: id) else { return reject(.invalidRequest(431)) }
         headByteCount = byteCount
         guard let (received, action) = port.decide(head, isSecure: context.origin?.isSecure == true, self) else {
             return reject(.invalidRequest(400))
@@ -267,17 +267,17 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         request?.bodyByteCount += chunk.readableBytes
         if case .receive(let receiver) = action { receiver.receive(chunk) }
         if action.bufferedByteCount == nil { return }
-        guard table.reserveBuffer(byteCount: chunk.readableBytes, heldByteCount: headByteCount + byteCount) else {
+        guard table.reserveBuffer(byteCount: chunk.readableBytes, for: id) else {
             return reject(.invalidRequest(413))
         }
         request?.content.body += chunk.readableBytesView
     }
 
-    private func releaseHead() { table.releaseBuffer(byteCount: exchange(&headByteCount, with: 0)) }
+    private func releaseHead() { table.releaseBuffer(byteCount: exchange(&headByteCount, with: 0), of: id) }
 
     private func releaseBody() {
         guard case .reading(let action) = state, action.bufferedByteCount != nil, let request else { return }
-        table.releaseBuffer(byteCount: request.content.body.count)
+        table.releaseBuffer(byteCount: request.content.body.count, of: id)
     }
 
     private func perform(_ action: HTTPAction, _ trailers: HTTPHeaders?, _ context: ChannelHandlerContext) {
@@ -286,7 +286,8 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         if let id { table.setWaiting(id, false) }
         switch action {
         case .respond(let response): respond(response)
-        case .exchange where !table.admitsExchange, .upgrade where !table.admitsExchange: respond(.tooManyRequests)
+        case .exchange where !table.beginExchange(id), .upgrade where !table.beginExchange(id):
+            respond(.tooManyRequests)
         case .receive(let receiver): receiver.end(trailers: trailers?.map { HTTPField($0.name, $0.value) } ?? [])
         case .stream(let fields, let writer):
             let bound = NIOLoopBound((self, writer), eventLoop: context.eventLoop)
@@ -339,7 +340,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         self.context = nil
         // The exchange keeps header fields.
         let byteCount = exchange(&headByteCount, with: 0)
-        channel.closeFuture.whenComplete { [table] _ in table.releaseBuffer(byteCount: byteCount) }
+        channel.closeFuture.whenComplete { [table] _ in table.releaseBuffer(byteCount: byteCount, of: id) }
         pipeline.removeHandler(self, promise: nil)
         do {
             try upgrade.addHandlers(to: pipeline, id: id, table: table, settings: settings)

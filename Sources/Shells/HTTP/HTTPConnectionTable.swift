@@ -7,7 +7,8 @@ internal import Synchronization
 ///
 /// A closed connection keeps its slot while its request is still in the core. Otherwise, clients could overload the
 /// core by sending requests and disconnecting. If all slots are in use, a new connection replaces a connection that
-/// waits for its client (`EvictionOrder`), so that idle connections exclude neither probes nor peers.
+/// waits for its client (`EvictionOrder`), so that idle connections exclude neither probes nor peers. Exchanges and
+/// memory are taken from other networks in the same order, so that one client cannot keep them all.
 final class HTTPConnectionTable: Sendable {
     /// Identifies a connection as long as it has a slot.
     struct ID: Hashable, Sendable {
@@ -26,14 +27,36 @@ final class HTTPConnectionTable: Sendable {
         let protectedUntil: NIODeadline
     }
 
+    private struct Holder {
+        let id: ID
+        let network: UInt64
+    }
+
     private struct State {
         /// Nil until the connection is registered with the event loop.
         var channels: [ID: (any Channel)?] = [:]
         /// The connections that wait for a request, or for a client to read its response.
         var waiting = EvictionOrder<Waiting>()
+        /// The connections with an exchange in progress.
+        var exchanges = EvictionOrder<Holder>()
+        /// The connections with more than the guaranteed memory, in the order of their last change.
+        var largeBuffers = EvictionOrder<Holder>()
         var unread = UnreadResponses()
         var nextNumber: UInt64 = 0
+        /// The reserved memory in bytes of each connection that has some, and the total.
+        var buffers: [ID: Int] = [:]
         var bufferedByteCount = 0
+
+        func network(of id: ID) -> UInt64 { ((channels[id] ?? nil) as? BaseChannel)?.origin?.network ?? 0 }
+
+        /// Releases the slot of a connection, and returns its channel. Its memory is released separately.
+        mutating func remove(_ id: ID) -> (any Channel)? {
+            unread.remove(id)
+            waiting.remove(number: id.number)
+            exchanges.remove(number: id.number)
+            largeBuffers.remove(number: id.number)
+            return channels.removeValue(forKey: id) ?? nil
+        }
     }
 
     private let state = Mutex(State())
@@ -59,8 +82,7 @@ final class HTTPConnectionTable: Sendable {
             guard state.channels.count >= maxCount, let first = state.waiting.first,
                 network == nil || first.protectedUntil <= .now() || state.waiting.hasCrowd && first.network != network
             else { return nil }
-            state.waiting.remove(number: first.id.number)
-            return state.channels.removeValue(forKey: first.id) ?? nil
+            return state.remove(first.id)
         }
         replaced?.close(promise: nil)
         return state.withLock { state in
@@ -85,7 +107,8 @@ final class HTTPConnectionTable: Sendable {
         state.withLock { state in
             state.unread.remove(id)
             if isWaiting, let channel = state.channels[id] {
-                let network = (channel as? BaseChannel)?.origin?.network ?? 0
+                state.exchanges.remove(number: id.number)
+                let network = state.network(of: id)
                 let end = channel is HTTP2Stream && !hasResult ? NIODeadline.distantPast : .now() + Self.leastWait
                 state.waiting.append(
                     Waiting(id: id, network: network, protectedUntil: end), number: id.number, from: network)
@@ -95,20 +118,27 @@ final class HTTPConnectionTable: Sendable {
         }
     }
 
-    /// Whether an exchange may begin. It can last for days, so an eighth of the slots is reserved for probes and other
-    /// calls.
-    var admitsExchange: Bool {
-        state.withLock { $0.channels.count - $0.waiting.count <= maxCount - maxCount / 8 }
+    /// Registers an exchange, or returns false. It can last for days, so an eighth of the slots is reserved for probes
+    /// and other calls. If the others are in use, it replaces an exchange of a network that has more.
+    func beginExchange(_ id: ID?) -> Bool {
+        guard let id else { return false }
+        var replaced: (any Channel)?
+        defer { replaced?.close(promise: nil) }
+        return state.withLock { state in
+            let network = state.network(of: id)
+            if state.channels.count - state.waiting.count > maxCount - maxCount / 8 {
+                guard let first = state.exchanges.first,
+                    state.exchanges.count(of: first.network) > state.exchanges.count(of: network) + 1
+                else { return false }
+                replaced = state.remove(first.id)
+            }
+            state.exchanges.append(Holder(id: id, network: network), number: id.number, from: network)
+            return true
+        }
     }
 
     /// Releases the slot of a connection. Further calls have no effect.
-    func release(_ id: ID) {
-        state.withLock { state in
-            state.unread.remove(id)
-            state.waiting.remove(number: id.number)
-            _ = state.channels.removeValue(forKey: id)
-        }
-    }
+    func release(_ id: ID) { _ = state.withLock { $0.remove(id) != nil } }
 
     var isEmpty: Bool { state.withLock { $0.channels.isEmpty } }
 
@@ -137,22 +167,39 @@ final class HTTPConnectionTable: Sendable {
 
     // MARK: Requests
 
-    /// Reserves memory for a part of a request. Returns false if all requests together exceed the limit.
-    ///
-    /// - Parameter heldByteCount: The memory that the connection has already reserved.
-    func reserveBuffer(byteCount: Int, heldByteCount: Int) -> Bool {
-        state.withLock { state in
-            guard
-                heldByteCount + byteCount <= guaranteedByteCount
-                    || state.bufferedByteCount + byteCount <= maxBufferedByteCount
-            else { return false }
-            state.bufferedByteCount += byteCount
+    /// Reserves memory for a part of a request. Above the limit, it closes large requests of other networks until they
+    /// have freed as much, or returns false.
+    func reserveBuffer(byteCount: Int, for id: ID?) -> Bool {
+        guard byteCount > 0, let id else { return byteCount == 0 }
+        var replaced: [any Channel] = []
+        defer { for channel in replaced { channel.close(promise: nil) } }
+        return state.withLock { state in
+            let isGuaranteed = state.buffers[id, default: 0] + byteCount <= guaranteedByteCount
+            var missingCount =
+                isGuaranteed ? 0 : min(byteCount, state.bufferedByteCount + byteCount - maxBufferedByteCount)
+            while missingCount > 0 {
+                guard let first = state.largeBuffers.first, first.network != state.network(of: id) else { return false }
+                missingCount -= state.buffers[first.id, default: 0]
+                if let channel = state.remove(first.id) { replaced.append(channel) }
+            }
+            changeBuffer(of: id, by: byteCount, &state)
             return true
         }
     }
 
-    func releaseBuffer(byteCount: Int) {
-        state.withLock { $0.bufferedByteCount -= byteCount }
+    func releaseBuffer(byteCount: Int, of id: ID?) {
+        if byteCount > 0, let id { state.withLock { changeBuffer(of: id, by: -byteCount, &$0) } }
+    }
+
+    private func changeBuffer(of id: ID, by change: Int, _ state: inout State) {
+        let byteCount = state.buffers[id, default: 0] + change
+        state.buffers[id] = byteCount > 0 ? byteCount : nil
+        state.bufferedByteCount += change
+        guard byteCount > guaranteedByteCount, state.channels[id] != nil else {
+            return state.largeBuffers.remove(number: id.number)
+        }
+        let network = state.network(of: id)
+        state.largeBuffers.append(Holder(id: id, network: network), number: id.number, from: network)
     }
 }
 

@@ -17,6 +17,7 @@ final class WebSocketInput: ChannelDuplexHandler {
 
     /// Maximum time that the connection holds input without completing or passing on a message.
     let timeout: TimeAmount
+    private let id: HTTPConnectionTable.ID
     private let table: HTTPConnectionTable
     private var context: ChannelHandlerContext?
     /// Number of bytes that were read since the read that completed a message.
@@ -27,7 +28,8 @@ final class WebSocketInput: ChannelDuplexHandler {
     private var isReadPending = false
     private var timer: Scheduled<Void>?
 
-    init(table: HTTPConnectionTable, timeout: TimeAmount) {
+    init(id: HTTPConnectionTable.ID, table: HTTPConnectionTable, timeout: TimeAmount) {
+        self.id = id
         self.table = table
         self.timeout = timeout
     }
@@ -47,7 +49,7 @@ final class WebSocketInput: ChannelDuplexHandler {
     /// Reserves memory, or closes the connection and returns false.
     private func reserve(_ byteCount: Int) -> Bool {
         guard let context else { return false }
-        guard table.reserveBuffer(byteCount: byteCount, heldByteCount: heldByteCount) else {
+        guard table.reserveBuffer(byteCount: byteCount, for: id) else {
             context.close(promise: nil)
             return false
         }
@@ -56,7 +58,7 @@ final class WebSocketInput: ChannelDuplexHandler {
     }
 
     private func release(_ byteCount: Int) {
-        table.releaseBuffer(byteCount: byteCount)
+        table.releaseBuffer(byteCount: byteCount, of: id)
         heldByteCount -= byteCount
     }
 
@@ -176,7 +178,7 @@ package struct WebSocketUpgrade {
         settings: HTTPServerSettings
     ) throws {
         pipeline.removeHandler(try pipeline.handler(type: HTTPResponseEncoder.self), promise: nil)
-        let input = WebSocketInput(table: table, timeout: .milliseconds(settings.requestTimeoutMilliseconds))
+        let input = WebSocketInput(id: id, table: table, timeout: .milliseconds(settings.requestTimeoutMilliseconds))
         try pipeline.addHandlers([
             input, WebSocketFrameEncoder(),
             ByteToMessageHandler(
