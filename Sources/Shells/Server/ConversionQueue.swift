@@ -5,7 +5,7 @@ internal import Synchronization
 
 /// Converts the expensive JSON texts of the gateway on a separate thread, and lets their clients take turns.
 ///
-/// A megabyte of tiny values takes up to half a second, and no user is known before the conversion. On the HTTP
+/// A text with many values takes up to a tenth of a second, and no user is known before the conversion. On the HTTP
 /// server's thread, a stranger could delay all other requests and probes. The thread exists only while there are jobs.
 package final class ConversionQueue: Sendable {
     /// The conversion of one text.

@@ -241,6 +241,31 @@ private final class TestHandler: CallHandler {
         #expect(try send(large, number: 4).isEmpty)
     }
 
+    @Test(arguments: [1, 8]) func waitingMessagesLeaveRoomForAnotherAddress(hostCount: Int) throws {
+        let transport = transport
+        handler.whenReceived = { transport.pauseReads($0) }
+        func send(byteCount: Int, number: UInt64, host: String) throws {
+            let request = gateway.open("watch", [], number: number, receivesMessages: true, host: host)
+            transport.deliver(.opened(try #require(request)), to: handler)
+            transport.deliver(.received(number, [[], Bytes(repeating: 0, count: byteCount)]), to: handler)
+        }
+        for number in 0..<16 {
+            try send(byteCount: 4 << 20, number: UInt64(number), host: "10.0.0.\(number % hostCount)")
+        }
+        try send(byteCount: 1 << 20, number: 16, host: "10.0.1.1")
+        #expect(transport.openCalls.contains { transport.peer($0) == "ipv4:10.0.1.1:5" })
+        #expect(transport.openCalls.count <= 9, "the messages use at most 32 MiB and one text")
+    }
+
+    @Test func theValuesOfATextAreLimited() {
+        func text(valueCount: Int) -> String { #"{"x":[\#(String(repeating: "0,", count: valueCount - 2))0]}"# }
+        let limit = JSONGateway.maxValueCount(txnOperationCount: 0)
+        #expect(gateway.open("kv/range", text(valueCount: limit)) != nil)
+        #expect(gateway.error("kv/range", text(valueCount: limit + 1)) == "JSON: more than 131072 values")
+        #expect(JSONGateway.maxValueCount(txnOperationCount: 10_000) == limit + 160_000)
+        #expect(JSONGateway.maxValueCount(txnOperationCount: .max) > 1 << 32)
+    }
+
     @Test func manyMessagesAreDeliveredInBatchesAtLinearCost() throws {
         func allocatedByteCount(messageCount: Int) throws -> Int {
             handler.log = []

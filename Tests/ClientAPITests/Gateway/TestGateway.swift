@@ -28,7 +28,8 @@ final class TestGateway: Sendable {
     }
 
     func open(
-        _ path: String, _ json: Bytes, fields: [HTTPField] = [], number: UInt64 = 1, receivesMessages: Bool = false
+        _ path: String, _ json: Bytes, fields: [HTTPField] = [], number: UInt64 = 1, receivesMessages: Bool = false,
+        host: String = "127.0.0.1"
     ) -> GatewayRequest? {
         let request = HTTPRequest(method: "POST", path: "/v3/" + path, fields: fields, body: json)
         guard case .route(let route)? = gateway.match(request) else {
@@ -37,7 +38,7 @@ final class TestGateway: Sendable {
         }
         let requestMessage: @Sendable () -> Void = { [self] in requestedCount.withLock { $0 += 1 } }
         let exchange = HTTPExchange(
-            request, peer: "ipv4:127.0.0.1:5", requestMessage: receivesMessages ? requestMessage : nil
+            request, peer: "ipv4:\(host):5", requestMessage: receivesMessages ? requestMessage : nil
         ) {
             [self] make in
             let part = make()

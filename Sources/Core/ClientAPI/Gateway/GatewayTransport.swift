@@ -1,5 +1,6 @@
 internal import DequeModule
 internal import HTTPMessages
+internal import Node
 package import Primitives
 
 /// Passes the calls of the JSON gateway to the client API (`Transports`). Used only on the loop's thread.
@@ -13,8 +14,6 @@ package final class GatewayTransport: CallTransport {
         var metadata: [String: Bytes?] = [:]
         /// Messages that the client API has not received yet.
         var messages: Deque<Bytes> = []
-        /// The memory of `messages` in bytes, until all of them are delivered.
-        var waitingByteCount = 0
         var input = Input.open
         var isPaused = false
         /// Whether a `resumed` event is scheduled.
@@ -48,9 +47,9 @@ package final class GatewayTransport: CallTransport {
         var call: Call?
     }
 
-    /// Memory in bytes of the undelivered messages of all streams, above which a stream may add only `smallByteCount`
-    /// bytes.
-    static let maxWaitingByteCount = 32 << 20
+    /// Memory in bytes of the undelivered messages of all streams, above which an address receives only its share
+    /// (`FairQueue`). Streams with at most `smallByteCount` bytes do not count.
+    static let maxWaitingByteCount = 16 << 20
     private static let smallByteCount = 16 << 10
     /// Maximum number of messages of a stream that are delivered before the loop handles other events.
     static let maxBatchCount = 256
@@ -62,7 +61,8 @@ package final class GatewayTransport: CallTransport {
     private var slots: [Slot] = []
     private var freeSlots: [Int] = []
     private var ids: [GatewayRequest.Number: CallID] = [:]
-    private var waitingByteCount = 0
+    /// The streams whose undelivered messages count. It only divides the memory, and gives no turns.
+    private var waiting = FairQueue<CallID>(maxByteCount: maxWaitingByteCount)
     /// The calls with large messages that are not sent yet, and the number of these. The calls may have ended.
     private var unsent: [CallID: (exchange: HTTPExchange, count: Int)] = [:]
 
@@ -144,13 +144,15 @@ package final class GatewayTransport: CallTransport {
         guard let call = self[id] else { return }
         assertAlways(call.messages.isEmpty, "a connection holds back messages until the previous ones are delivered")
         let byteCount = Self.byteCount(of: messages)
-        guard byteCount <= Self.smallByteCount || waitingByteCount < Self.maxWaitingByteCount else {
-            return failOverloaded(id, handler)
-        }
         call.messages = Deque(messages)
         call.input = input
-        call.waitingByteCount = byteCount
-        waitingByteCount += byteCount
+        if byteCount > Self.smallByteCount {
+            let host = ClientAddress(peer: call.request.exchange.peer).host
+            let token = RequestToken(rawValue: call.request.number)
+            for rejected in waiting.add(id, token, client: host, messageByteCount: byteCount) {
+                failOverloaded(rejected, handler)
+            }
+        }
         deliverMessages(id, handler)
     }
 
@@ -197,7 +199,7 @@ package final class GatewayTransport: CallTransport {
 
     private func releaseMessages(of call: Call) {
         call.messages = []
-        waitingByteCount -= exchange(&call.waitingByteCount, with: 0)
+        waiting.remove(RequestToken(rawValue: call.request.number))
     }
 
     /// Notifies the client API that a call ends without its response.

@@ -10,17 +10,25 @@ package struct JSONGateway: Sendable {
     private let maxMessageByteCount: Int
     /// Maximum length in bytes of the JSON of a unary response. Short records need four times their encoded length.
     private let maxResponseByteCount: Int
+    /// Maximum number of JSON values in a request body or a WebSocket message. Each needs about 100 bytes of memory.
+    private let maxValueCount: Int
 
     /// Maximum nesting depth of JSON values. Two nested messages of a transaction take three levels.
     private static let maxDepth = 2 * Limits.maxMessageDepth
     /// The fields of successful responses. grpc-gateway reports the header of the call's response.
     static let responseFields = [HTTPField.json, HTTPField("Grpc-Metadata-Content-Type", "application/grpc")]
 
-    /// - Parameter maxMessageByteCount: Maximum length of a message that gRPC clients can send.
-    package init(maxMessageByteCount: Int, maxResponseByteCount: Int = .max) {
+    /// - Parameters:
+    ///   - maxMessageByteCount: Maximum length of a message that gRPC clients can send.
+    ///   - maxTxnOperationCount: `--max-txn-ops`.
+    package init(maxMessageByteCount: Int, maxResponseByteCount: Int = .max, maxTxnOperationCount: Int = 0) {
+        maxValueCount = Self.maxValueCount(txnOperationCount: maxTxnOperationCount)
         self.maxResponseByteCount = maxResponseByteCount
         self.maxMessageByteCount = maxMessageByteCount
     }
+
+    /// A comparison and an operation in each branch have 16 values. The rest serves nested transactions and streams.
+    static func maxValueCount(txnOperationCount: Int) -> Int { 1 << 17 + 16 * min(txnOperationCount, 1 << 32) }
 
     /// Maximum length in bytes of a request body. Base64 is a third longer than the bytes that it represents.
     package var maxBodyByteCount: Int { 2 * maxMessageByteCount }
@@ -55,9 +63,11 @@ package struct JSONGateway: Sendable {
 
     /// Estimates the time for the conversion of a text, in units of the time for one byte of a string. Each value
     /// costs as much as 64 such bytes.
-    package static func conversionCost(of text: Bytes) -> Int {
-        let valueCount = text.count { $0 == UInt8(ascii: "{") || $0 == UInt8(ascii: "[") || $0 == UInt8(ascii: ",") }
-        return text.count + 64 * valueCount
+    package static func conversionCost(of text: Bytes) -> Int { text.count + 64 * valueCount(of: text) }
+
+    /// Estimates the number of values without parsing. Keys and values of etcd are in Base64, and count once.
+    private static func valueCount(of text: Bytes) -> Int {
+        text.count { $0 == UInt8(ascii: "{") || $0 == UInt8(ascii: "[") || $0 == UInt8(ascii: ",") }
     }
 
     /// Converts a request into a call. If the request is invalid, sends the error to the client and returns nil.
@@ -108,6 +118,9 @@ package struct JSONGateway: Sendable {
     /// Returns the messages in a request body. As in etcd, a call has one message, which is empty if the body is, and
     /// the rest of the body is ignored. A bidirectional stream ends at the first message that is invalid.
     private func messages(_ body: Bytes, _ route: GatewayRoute) throws(EtcdError) -> [Bytes] {
+        guard body.count <= maxValueCount || Self.valueCount(of: body) <= maxValueCount else {
+            throw EtcdError(.resourceExhausted, "JSON: more than \(maxValueCount) values")
+        }
         var position = 0
         guard route.kind == .bidirectional else { return [try nextMessage(body, &position, route) ?? []] }
         guard let first = try nextMessage(body, &position, route) else { return [] }

@@ -136,7 +136,8 @@ public struct ServerConfiguration: Sendable {
 
     var gateway: JSONGateway {
         JSONGateway(
-            maxMessageByteCount: grpc.http2.maxMessageByteCount, maxResponseByteCount: node.responses.maxByteCount)
+            maxMessageByteCount: grpc.http2.maxMessageByteCount, maxResponseByteCount: node.responses.maxByteCount,
+            maxTxnOperationCount: services.maxTxnOperationCount)
     }
 }
 
