@@ -105,30 +105,47 @@ def test_memory_of_websockets(kind: str) -> None:
         check(f"{kind} of WebSocket connections need at most 160 MB of 512", megabytes <= 160, f"{megabytes} MB")
 
 
-@pytest.mark.parametrize("resource", ["slots", "memory"])
-def test_one_address_cannot_keep_the_gateway(resource: str) -> None:
-    """The hostile client opens watches, or leaves bodies of 2 MB incomplete, until it is rejected."""
+@contextlib.contextmanager
+def small_http_port() -> Iterator[str]:
+    """Returns a port for plain HTTP with 1,024 slots and 64 MiB for bodies."""
     endpoint = free_endpoint()
     server = Server(flags=["--listen-client-http-urls", f"http://{endpoint}"])
     server.command[:0] = WITH_LITTLE_MEMORY
-    with server, contextlib.ExitStack() as stack, HTTPClient(endpoint) as other:
-        hostile = [stack.enter_context(HTTP2Client(endpoint, source="127.0.0.2")) for _ in range(2)]
-        block = headers({":method": "POST", ":path": "/v3/watch"})
-        if resource == "slots":
-            streams = [client.open(block, b'{"create_request":{"key":"aw=="}}', ends=True) for client in hostile for _ in range(480)]
-        else:
-            streams = [hostile[0].open(block, bytes(2_000_000)) for _ in range(40)]
-        assert hostile[resource == "slots"].wait(lambda: streams[-1].blocks) and streams[-1].status in (413, 503), streams[-1]
-        response = other.call("kv/put", key=b64("k"), value=b64(bytes(1_400_000)))
-        check(f"another address takes {resource} from a client that has all", "header" in response, response)
+    with server:
+        yield endpoint
+
+
+@pytest.mark.parametrize(("address_count", "watch_count"), [(2, 480), (65, 15)])
+def test_watches_leave_a_slot_for_another_address(address_count: int, watch_count: int) -> None:
+    block, body = headers({":method": "POST", ":path": "/v3/watch"}), b'{"create_request":{"key":"aw=="}}'
+    with small_http_port() as endpoint, contextlib.ExitStack() as stack, HTTPClient(endpoint) as other:
+        oldest = stack.enter_context(HTTP2Client(endpoint, source="127.0.1.1"))
+        watch = oldest.open(block, body, ends=True)
+        assert oldest.wait(lambda: watch.blocks), oldest
+        for number in range(address_count):
+            hostile = stack.enter_context(HTTP2Client(endpoint, source=f"127.0.2.{number + 1}"))
+            streams = [hostile.open(block, body, ends=True) for _ in range(watch_count)]
+            assert hostile.wait(lambda: streams[-1].blocks or streams[-1].is_closed), hostile
+        status, _, text = other.request("POST", "/v3/kv/put", '{"key":"YQ=="}')
+        check("a new address takes the slot of a larger one, and not the oldest watch", status == 200 and oldest.ping() and not watch.is_closed, (text, watch))
+
+
+def test_bodies_take_memory_from_the_address_that_has_most() -> None:
+    """The hostile client has fewer requests, but more bytes."""
+    block, text = headers({":method": "POST", ":path": "/v3/kv/range"}), b'{"key":"aw=="}'
+    with small_http_port() as endpoint, HTTP2Client(endpoint, source="127.0.0.2") as hostile, HTTP2Client(endpoint) as client:
+        held = [hostile.open(block, bytes(4_000_000)) for _ in range(15)]
+        assert hostile.ping()
+        streams = [client.open(block, text.ljust(500_000)) for _ in range(32)]
+        client.send(b"".join(frame(DATA, END_STREAM, stream.number) for stream in streams))
+        statuses = [client.finish(stream).status for stream in streams]
+        check("16 MB of bodies replace some of another address's 60 MB", set(statuses) == {200} and hostile.ping() and any(it.is_closed for it in held), statuses)
 
 
 def test_long_json_texts() -> None:
     """The texts have 2 MB and end together. Their queue holds 32 MiB for one address."""
-    endpoint, text = free_endpoint(), b'{"key":"aw==","unknown":[' + b'"aaaaaaaaaaaaaaaaa",' * 100_000 + b"0]}"
-    server = Server(flags=["--listen-client-http-urls", f"http://{endpoint}"])
-    server.command[:0] = WITH_LITTLE_MEMORY
-    with server, HTTP2Client(endpoint) as greedy, HTTPClient(endpoint) as other:
+    text = b'{"key":"aw==","unknown":[' + b'"aaaaaaa",' * 200_000 + b"0]}"
+    with small_http_port() as endpoint, HTTP2Client(endpoint) as greedy, HTTPClient(endpoint) as other:
         streams = [greedy.open(headers({":method": "POST", ":path": "/v3/kv/range"}), text) for _ in range(28)]
         greedy.send(b"".join(frame(DATA, END_STREAM, stream.number) for stream in streams))
         response = other.call("kv/put", key=b64("k"), value=b64(bytes(100_000)))
@@ -187,10 +204,7 @@ def test_streams_replace_new_streams() -> None:
 
 
 def test_burst_of_a_client_that_obeys_the_limit_of_streams() -> None:
-    endpoint = free_endpoint()
-    server = Server(flags=["--listen-client-http-urls", f"http://{endpoint}"])
-    server.command[:0] = WITH_LITTLE_MEMORY
-    with server, HTTP2Client(endpoint) as client:
+    with small_http_port() as endpoint, HTTP2Client(endpoint) as client:
         streams = [client.new_stream() for _ in range(min(2000, client.max_stream_count))]
         block = headers({":method": "POST", ":path": "/v3/kv/put", **client.fields})
         client.send(b"".join(frame(HEADERS, END_HEADERS, stream.number, block) for stream in streams)

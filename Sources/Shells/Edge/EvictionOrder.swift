@@ -2,18 +2,21 @@ internal import DequeModule
 
 /// Connections in the order in which they yield a limited resource: the oldest connection of the largest network first.
 ///
-/// A flood from a few addresses therefore replaces only its own connections. Networks with fewer than 16 connections
-/// count as equal, so that a flood from many addresses cannot make an ordinary client the largest. All operations take
-/// constant time on average.
+/// A flood from a few addresses therefore replaces only its own connections. Networks below a minimum size count as
+/// equal, so that a flood from many addresses cannot make an ordinary client the largest. All operations take constant
+/// time on average.
 package struct EvictionOrder<Element> {
-    private static var minCrowdCount: Int { 16 }
+    private let minCrowdCount: Int
 
     private var all = ArrivalOrder<(element: Element, network: UInt64)>()
     private var networks: [UInt64: ArrivalOrder<Element>] = [:]
-    /// The networks with at least 16, 32, 64, ... connections. The last list is not empty.
+    /// The networks with at least 1, 2, 4, ... times `minCrowdCount` connections. The last list is not empty.
     private var crowds: [ArrivalOrder<UInt64>] = []
 
-    package init() {}
+    /// - Parameter minCrowdCount: The minimum size of a network that is evicted for its size; a power of two.
+    package init(minCrowdCount: Int = 16) {
+        self.minCrowdCount = minCrowdCount
+    }
 
     package var count: Int { all.count }
 
@@ -50,10 +53,10 @@ package struct EvictionOrder<Element> {
 
     /// Returns the index in `crowds` if a network has exactly the minimum size of that list.
     private func crowdLevel(of network: UInt64) -> Int? {
-        guard let count = networks[network]?.count, count >= Self.minCrowdCount, count.nonzeroBitCount == 1 else {
+        guard let count = networks[network]?.count, count >= minCrowdCount, count.nonzeroBitCount == 1 else {
             return nil
         }
-        return (count / Self.minCrowdCount).trailingZeroBitCount
+        return (count / minCrowdCount).trailingZeroBitCount
     }
 }
 

@@ -8,7 +8,7 @@ internal import Synchronization
 /// A closed connection keeps its slot while its request is still in the core. Otherwise, clients could overload the
 /// core by sending requests and disconnecting. If all slots are in use, a new connection replaces a connection that
 /// waits for its client (`EvictionOrder`), so that idle connections exclude neither probes nor peers. Exchanges and
-/// memory are taken from other networks in the same order, so that one client cannot keep them all.
+/// memory are taken from the network that has most, so that one client cannot keep them all.
 final class HTTPConnectionTable: Sendable {
     /// Identifies a connection as long as it has a slot.
     struct ID: Hashable, Sendable {
@@ -27,7 +27,7 @@ final class HTTPConnectionTable: Sendable {
         let protectedUntil: NIODeadline
     }
 
-    private struct Holder {
+    private struct Exchange {
         let id: ID
         let network: UInt64
     }
@@ -38,23 +38,33 @@ final class HTTPConnectionTable: Sendable {
         /// The connections that wait for a request, or for a client to read its response.
         var waiting = EvictionOrder<Waiting>()
         /// The connections with an exchange in progress.
-        var exchanges = EvictionOrder<Holder>()
-        /// The connections with more than the guaranteed memory, in the order of their last change.
-        var largeBuffers = EvictionOrder<Holder>()
+        var exchanges = EvictionOrder<Exchange>(minCrowdCount: 2)
         var unread = UnreadResponses()
         var nextNumber: UInt64 = 0
         /// The reserved memory in bytes of each connection that has some, and the total.
-        var buffers: [ID: Int] = [:]
+        var buffers: [ID: (network: UInt64, byteCount: Int)] = [:]
         var bufferedByteCount = 0
 
         func network(of id: ID) -> UInt64 { ((channels[id] ?? nil) as? BaseChannel)?.origin?.network ?? 0 }
+
+        /// Returns the largest buffer of the network with the most memory, if that has more than a connection's network
+        /// would have with further bytes. The time is linear, but each call ends a request.
+        func largerBuffer(than id: ID, adding byteCount: Int) -> (id: ID, byteCount: Int)? {
+            var totals: [UInt64: Int] = [:]
+            let open = buffers.filter { channels[$0.key] != nil }
+            for buffer in open.values { totals[buffer.network, default: 0] += buffer.byteCount }
+            guard let largest = totals.max(by: { $0.value < $1.value }),
+                largest.value > totals[network(of: id), default: 0] + byteCount
+            else { return nil }
+            return open.lazy.filter { $0.value.network == largest.key }.map { ($0.key, $0.value.byteCount) }
+                .max { $0.1 < $1.1 }
+        }
 
         /// Releases the slot of a connection, and returns its channel. Its memory is released separately.
         mutating func remove(_ id: ID) -> (any Channel)? {
             unread.remove(id)
             waiting.remove(number: id.number)
             exchanges.remove(number: id.number)
-            largeBuffers.remove(number: id.number)
             return channels.removeValue(forKey: id) ?? nil
         }
     }
@@ -132,7 +142,7 @@ final class HTTPConnectionTable: Sendable {
                 else { return false }
                 replaced = state.remove(first.id)
             }
-            state.exchanges.append(Holder(id: id, network: network), number: id.number, from: network)
+            state.exchanges.append(Exchange(id: id, network: network), number: id.number, from: network)
             return true
         }
     }
@@ -167,39 +177,35 @@ final class HTTPConnectionTable: Sendable {
 
     // MARK: Requests
 
-    /// Reserves memory for a part of a request. Above the limit, it closes large requests of other networks until they
-    /// have freed as much, or returns false.
+    /// Reserves memory for a part of a request. Above the limit, it closes requests of networks with more memory
+    /// until they have freed as much, or returns false.
     func reserveBuffer(byteCount: Int, for id: ID?) -> Bool {
         guard byteCount > 0, let id else { return byteCount == 0 }
         var replaced: [any Channel] = []
         defer { for channel in replaced { channel.close(promise: nil) } }
         return state.withLock { state in
-            let isGuaranteed = state.buffers[id, default: 0] + byteCount <= guaranteedByteCount
+            let buffer = state.buffers[id] ?? (state.network(of: id), 0)
+            let isGuaranteed = buffer.byteCount + byteCount <= guaranteedByteCount
             var missingCount =
                 isGuaranteed ? 0 : min(byteCount, state.bufferedByteCount + byteCount - maxBufferedByteCount)
             while missingCount > 0 {
-                guard let first = state.largeBuffers.first, first.network != state.network(of: id) else { return false }
-                missingCount -= state.buffers[first.id, default: 0]
-                if let channel = state.remove(first.id) { replaced.append(channel) }
+                guard let larger = state.largerBuffer(than: id, adding: byteCount) else { return false }
+                missingCount -= larger.byteCount
+                if let channel = state.remove(larger.id) { replaced.append(channel) }
             }
-            changeBuffer(of: id, by: byteCount, &state)
+            state.buffers[id] = (buffer.network, buffer.byteCount + byteCount)
+            state.bufferedByteCount += byteCount
             return true
         }
     }
 
     func releaseBuffer(byteCount: Int, of id: ID?) {
-        if byteCount > 0, let id { state.withLock { changeBuffer(of: id, by: -byteCount, &$0) } }
-    }
-
-    private func changeBuffer(of id: ID, by change: Int, _ state: inout State) {
-        let byteCount = state.buffers[id, default: 0] + change
-        state.buffers[id] = byteCount > 0 ? byteCount : nil
-        state.bufferedByteCount += change
-        guard byteCount > guaranteedByteCount, state.channels[id] != nil else {
-            return state.largeBuffers.remove(number: id.number)
+        guard byteCount > 0, let id else { return }
+        state.withLock { state in
+            state.bufferedByteCount -= byteCount
+            state.buffers[id]?.byteCount -= byteCount
+            if state.buffers[id]?.byteCount == 0 { state.buffers[id] = nil }
         }
-        let network = state.network(of: id)
-        state.largeBuffers.append(Holder(id: id, network: network), number: id.number, from: network)
     }
 }
 
