@@ -257,13 +257,18 @@ private final class TestHandler: CallHandler {
         #expect(transport.openCalls.count <= 9, "the messages use at most 32 MiB and one text")
     }
 
-    @Test func theValuesOfATextAreLimited() {
+    @Test func theValuesOfATextAreLimited() throws {
         func text(valueCount: Int) -> String { #"{"x":[\#(String(repeating: "0,", count: valueCount - 2))0]}"# }
         let limit = JSONGateway.maxValueCount(txnOperationCount: 0)
         #expect(gateway.open("kv/range", text(valueCount: limit)) != nil)
-        #expect(gateway.error("kv/range", text(valueCount: limit + 1)) == "JSON: more than 131072 values")
-        #expect(JSONGateway.maxValueCount(txnOperationCount: 10_000) == limit + 160_000)
+        #expect(gateway.error("kv/range", text(valueCount: limit + 1)) == "JSON: more than 262144 values")
+        #expect(JSONGateway.maxValueCount(txnOperationCount: 10_000) == limit + 640_000)
         #expect(JSONGateway.maxValueCount(txnOperationCount: .max) > 1 << 32)
+
+        let stream = try #require(gateway.open("watch", [], receivesMessages: true))
+        let events = gateway.gateway.events(Bytes(text: text(valueCount: limit + 1)), stream.route, number: 1)
+        for event in [.opened(stream)] + events { transport.deliver(event, to: handler) }
+        #expect(parts().map { $0.prefix(3) } == ["429"], "a WebSocket client receives an error")
     }
 
     @Test func manyMessagesAreDeliveredInBatchesAtLinearCost() throws {

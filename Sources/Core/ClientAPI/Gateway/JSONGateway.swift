@@ -27,8 +27,9 @@ package struct JSONGateway: Sendable {
         self.maxMessageByteCount = maxMessageByteCount
     }
 
-    /// A comparison and an operation in each branch have 16 values. The rest serves nested transactions and streams.
-    static func maxValueCount(txnOperationCount: Int) -> Int { 1 << 17 + 16 * min(txnOperationCount, 1 << 32) }
+    /// A comparison and an operation in each branch have fewer than 64 values, even with all defaults. The rest serves
+    /// nested transactions and streams.
+    static func maxValueCount(txnOperationCount: Int) -> Int { 1 << 18 + 64 * min(txnOperationCount, 1 << 32) }
 
     /// Maximum length in bytes of a request body. Base64 is a third longer than the bytes that it represents.
     package var maxBodyByteCount: Int { 2 * maxMessageByteCount }
@@ -70,6 +71,10 @@ package struct JSONGateway: Sendable {
         text.count { $0 == UInt8(ascii: "{") || $0 == UInt8(ascii: "[") || $0 == UInt8(ascii: ",") }
     }
 
+    private func hasFewValues(_ text: Bytes) -> Bool {
+        text.count <= maxValueCount || Self.valueCount(of: text) <= maxValueCount
+    }
+
     /// Converts a request into a call. If the request is invalid, sends the error to the client and returns nil.
     package func open(
         _ exchange: HTTPExchange, _ route: GatewayRoute, number: GatewayRequest.Number
@@ -94,7 +99,9 @@ package struct JSONGateway: Sendable {
     /// Converts a message of a WebSocket connection to events of its stream. As in etcd, invalid JSON ends the client's
     /// side of the stream.
     package func events(_ message: Bytes, _ route: GatewayRoute, number: GatewayRequest.Number) -> [GatewayEvent] {
-        guard let messages = try? messages(message, route) else { return [.halfClosed(number)] }
+        guard let messages = try? messages(message, route) else {
+            return [hasFewValues(message) ? .halfClosed(number) : .dropped(number)]
+        }
         return [.received(number, messages)]
     }
 
@@ -118,7 +125,7 @@ package struct JSONGateway: Sendable {
     /// Returns the messages in a request body. As in etcd, a call has one message, which is empty if the body is, and
     /// the rest of the body is ignored. A bidirectional stream ends at the first message that is invalid.
     private func messages(_ body: Bytes, _ route: GatewayRoute) throws(EtcdError) -> [Bytes] {
-        guard body.count <= maxValueCount || Self.valueCount(of: body) <= maxValueCount else {
+        guard hasFewValues(body) else {
             throw EtcdError(.resourceExhausted, "JSON: more than \(maxValueCount) values")
         }
         var position = 0
