@@ -130,6 +130,35 @@ def test_watches_leave_a_slot_for_another_address(address_count: int, watch_coun
         check("a new address takes the slot of a larger one, and not the oldest watch", status == 200 and oldest.ping() and not watch.is_closed, (text, watch))
 
 
+def pipelining(stack: contextlib.ExitStack, endpoint: str, connection_count: int, request_count: int) -> None:
+    """Opens connections from another address, and sends requests on all of them without reading."""
+    address, request = ("127.0.0.1", int(endpoint.split(":")[1])), b"GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n"
+    connections = [stack.enter_context(socket.create_connection(address, PATIENCE, ("127.0.0.2", 0))) for _ in range(connection_count)]
+    for connection in connections:
+        connection.sendall(request)
+        assert connection.recv(4096)
+    for connection in connections:
+        connection.sendall(request * request_count)
+
+
+def test_pipelined_requests_count_for_their_address() -> None:
+    block, body = headers({":method": "POST", ":path": "/v3/watch"}), b'{"create_request":{"key":"aw=="}}'
+    with small_http_port() as endpoint, contextlib.ExitStack() as stack, HTTP2Client(endpoint, source="127.0.1.1") as watcher:
+        watches = [watcher.open(block, body, ends=True) for _ in range(20)]
+        assert watcher.wait(lambda: watches[-1].blocks), watcher
+        pipelining(stack, endpoint, 950, 300)
+        with HTTPClient(endpoint) as other:
+            statuses = [other.request("POST", "/v3/kv/put", '{"key":"YQ=="}')[0] for _ in range(5)]
+        check("puts succeed and watches stay beside 950 busy connections", statuses == [200] * 5 and watcher.ping() and not any(it.is_closed for it in watches), statuses)
+
+
+def test_pipelined_requests_to_the_peer_port() -> None:
+    with PlainServer() as server, contextlib.ExitStack() as stack:
+        pipelining(stack, server.ports["peer"], 300, 1400)
+        problem, megabytes = failure(server.ports["peer"], "/version"), server.memory("VmHWM") >> 20
+        check("420,000 pipelined requests need at most 128 MB", not problem and megabytes <= 128, f"{megabytes} MB {problem}")
+
+
 def test_bodies_take_memory_from_the_address_that_has_most() -> None:
     """The hostile client has fewer requests, but more bytes."""
     block, text = headers({":method": "POST", ":path": "/v3/kv/range"}), b'{"key":"aw=="}'

@@ -286,7 +286,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         if let id { table.setWaiting(id, false) }
         switch action {
         case .respond(let response): respond(response)
-        case .exchange where !table.beginExchange(id), .upgrade where !table.beginExchange(id):
+        case .exchange where !table.makeRoom(forExchange: id), .upgrade where !table.makeRoom(forExchange: id):
             respond(.tooManyRequests)
         case .receive(let receiver): receiver.end(trailers: trailers?.map { HTTPField($0.name, $0.value) } ?? [])
         case .stream(let fields, let writer):

@@ -7,7 +7,7 @@ internal import Synchronization
 ///
 /// A closed connection keeps its slot while its request is still in the core. Otherwise, clients could overload the
 /// core by sending requests and disconnecting. If all slots are in use, a new connection replaces a connection that
-/// waits for its client (`EvictionOrder`), so that idle connections exclude neither probes nor peers. Exchanges and
+/// waits for its client (`EvictionOrder`), so that idle connections exclude neither probes nor peers. Other slots and
 /// memory are taken from the network that has most, so that one client cannot keep them all.
 final class HTTPConnectionTable: Sendable {
     /// Identifies a connection as long as it has a slot.
@@ -27,7 +27,7 @@ final class HTTPConnectionTable: Sendable {
         let protectedUntil: NIODeadline
     }
 
-    private struct Exchange {
+    private struct Busy {
         let id: ID
         let network: UInt64
     }
@@ -37,8 +37,8 @@ final class HTTPConnectionTable: Sendable {
         var channels: [ID: (any Channel)?] = [:]
         /// The connections that wait for a request, or for a client to read its response.
         var waiting = EvictionOrder<Waiting>()
-        /// The connections with an exchange in progress.
-        var exchanges = EvictionOrder<Exchange>(minCrowdCount: 2)
+        /// The other connections, which have a request in progress.
+        var busy = EvictionOrder<Busy>(minCrowdCount: 2)
         var unread = UnreadResponses()
         var nextNumber: UInt64 = 0
         /// The reserved memory in bytes of each connection that has some, and the total.
@@ -46,6 +46,11 @@ final class HTTPConnectionTable: Sendable {
         var bufferedByteCount = 0
 
         func network(of id: ID) -> UInt64 { ((channels[id] ?? nil) as? BaseChannel)?.origin?.network ?? 0 }
+
+        /// Returns the oldest busy connection of a network with more than a number of them.
+        func busyConnection(ofNetworkAbove count: Int) -> ID? {
+            busy.first.flatMap { busy.count(of: $0.network) > count ? $0.id : nil }
+        }
 
         /// Returns the largest buffer of the network with the most memory, if that has more than a connection's network
         /// would have with further bytes. The time is linear, but each call ends a request.
@@ -64,7 +69,7 @@ final class HTTPConnectionTable: Sendable {
         mutating func remove(_ id: ID) -> (any Channel)? {
             unread.remove(id)
             waiting.remove(number: id.number)
-            exchanges.remove(number: id.number)
+            busy.remove(number: id.number)
             return channels.removeValue(forKey: id) ?? nil
         }
     }
@@ -86,13 +91,16 @@ final class HTTPConnectionTable: Sendable {
 
     /// Reserves a slot for a new connection. Returns nil if the limit is reached. Called on the server's event loop.
     ///
-    /// - Parameter network: The client's network if the slot is for a stream other than the first of its connection.
-    func reserve(forFurtherStreamFrom network: UInt64? = nil) -> ID? {
+    /// - Parameter isFurtherStream: Whether the slot is for a stream other than the first of its connection.
+    func reserve(from network: UInt64 = 0, isFurtherStream: Bool = false) -> ID? {
         let replaced = state.withLock { state -> (any Channel)? in
-            guard state.channels.count >= maxCount, let first = state.waiting.first,
-                network == nil || first.protectedUntil <= .now() || state.waiting.hasCrowd && first.network != network
-            else { return nil }
-            return state.remove(first.id)
+            guard state.channels.count >= maxCount else { return nil }
+            if let first = state.waiting.first,
+                !isFurtherStream || first.protectedUntil <= .now() || state.waiting.hasCrowd && first.network != network
+            {
+                return state.remove(first.id)
+            }
+            return state.busyConnection(ofNetworkAbove: state.busy.count(of: network) + 1).flatMap { state.remove($0) }
         }
         replaced?.close(promise: nil)
         return state.withLock { state in
@@ -116,33 +124,31 @@ final class HTTPConnectionTable: Sendable {
     func setWaiting(_ id: ID, _ isWaiting: Bool, hasResult: Bool = false) {
         state.withLock { state in
             state.unread.remove(id)
-            if isWaiting, let channel = state.channels[id] {
-                state.exchanges.remove(number: id.number)
-                let network = state.network(of: id)
+            guard let channel = state.channels[id] else { return }
+            let network = state.network(of: id)
+            if isWaiting {
                 let end = channel is HTTP2Stream && !hasResult ? NIODeadline.distantPast : .now() + Self.leastWait
+                state.busy.remove(number: id.number)
                 state.waiting.append(
                     Waiting(id: id, network: network, protectedUntil: end), number: id.number, from: network)
             } else {
                 state.waiting.remove(number: id.number)
+                state.busy.append(Busy(id: id, network: network), number: id.number, from: network)
             }
         }
     }
 
-    /// Registers an exchange, or returns false. It can last for days, so an eighth of the slots is reserved for probes
-    /// and other calls. If the others are in use, it replaces an exchange of a network that has more.
-    func beginExchange(_ id: ID?) -> Bool {
+    /// Returns whether a busy connection may begin an exchange. It can last for days, so an eighth of the slots is
+    /// reserved for probes and other calls. If the others are in use, it takes one from a network that has more.
+    func makeRoom(forExchange id: ID?) -> Bool {
         guard let id else { return false }
         var replaced: (any Channel)?
         defer { replaced?.close(promise: nil) }
         return state.withLock { state in
-            let network = state.network(of: id)
-            if state.channels.count - state.waiting.count > maxCount - maxCount / 8 {
-                guard let first = state.exchanges.first,
-                    state.exchanges.count(of: first.network) > state.exchanges.count(of: network) + 1
-                else { return false }
-                replaced = state.remove(first.id)
-            }
-            state.exchanges.append(Exchange(id: id, network: network), number: id.number, from: network)
+            guard state.channels.count - state.waiting.count > maxCount - maxCount / 8 else { return true }
+            let count = state.busy.count(of: state.network(of: id))
+            guard let other = state.busyConnection(ofNetworkAbove: count) else { return false }
+            replaced = state.remove(other)
             return true
         }
     }

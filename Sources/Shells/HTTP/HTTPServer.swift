@@ -18,6 +18,9 @@ package struct HTTPServerSettings: Sendable {
     package var maxStreamCount: UInt32 = 250
     /// Maximum size of the input that is decoded at once, in bytes (`InputChunker`).
     package var inputChunkByteCount = 4096
+    /// Maximum number of requests that a client may send without waiting for a response; nil for any number. Necessary
+    /// with large chunks (`PipelineLimit`).
+    package var maxPipelinedCount: Int?
     /// Maximum time until a connection has sent the head of its next request, and again for its body, in milliseconds.
     package var requestTimeoutMilliseconds: Int64 = 30_000
     /// Period in milliseconds in which a socket must accept some of a complete response. The kernel accepts more only
@@ -78,17 +81,20 @@ package final class HTTPServer: Sendable {
                     connection, on: server.poller, maxUnsentByteCount: server.settings.maxUnsentByteCount,
                     allowsHalfClosure: true)
                 // The channel closes itself after an error.
-                try? channel.activate { try server.addHandlers(to: $0, speaking: speaking, port) }
+                try? channel.activate {
+                    try server.addHandlers(to: $0, speaking: speaking, from: connection.origin.network, port)
+                }
             }
         }
     }
 
     /// Adds the handlers to a connection that is not active yet, on its own event loop.
     package func addHandlers(
-        to pipeline: ChannelPipeline.SynchronousOperations, speaking: ConnectionProtocol, _ port: HTTPPort
+        to pipeline: ChannelPipeline.SynchronousOperations, speaking: ConnectionProtocol, from network: UInt64 = 0,
+        _ port: HTTPPort
     ) throws {
-        guard speaking != .http1 else { return try addHTTP1Handlers(to: pipeline, port) }
-        guard let id = table.reserve() else { throw NetworkError.closed }
+        guard speaking != .http1 else { return try addHTTP1Handlers(to: pipeline, from: network, port) }
+        guard let id = table.reserve(from: network) else { throw NetworkError.closed }
         try pipeline.addHandler(
             HTTP2Connection(id: id, table: table, settings: settings, isFiltered: speaking == .filteredHTTP2) {
                 [self] in
@@ -98,7 +104,9 @@ package final class HTTPServer: Sendable {
 
     /// Adds the same handlers as `configureHTTPServerPipeline`, but with this server's limits. `HTTPConnection`
     /// responds to malformed requests.
-    private func addHTTP1Handlers(to pipeline: ChannelPipeline.SynchronousOperations, _ port: HTTPPort) throws {
+    private func addHTTP1Handlers(
+        to pipeline: ChannelPipeline.SynchronousOperations, from network: UInt64, _ port: HTTPPort
+    ) throws {
         var limits = NIOHTTPDecoderLimitConfiguration()
         limits.maxHeaderListSize = settings.maxHeaderByteCount
         limits.maxHeaderFieldSize = settings.maxHeaderByteCount
@@ -109,8 +117,9 @@ package final class HTTPServer: Sendable {
         try pipeline.addHandlers([
             InputChunker(chunkByteCount: settings.inputChunkByteCount), LineEndConverter(), HTTPResponseEncoder(),
             decoder,
-            HTTPServerPipelineHandler(), makeConnection(table.reserve(), port),
         ])
+        if let count = settings.maxPipelinedCount { try pipeline.addHandler(PipelineLimit(maxCount: count)) }
+        try pipeline.addHandlers([HTTPServerPipelineHandler(), makeConnection(table.reserve(from: network), port)])
     }
 
     private func makeConnection(_ id: HTTPConnectionTable.ID?, _ port: HTTPPort) -> HTTPConnection {
@@ -137,5 +146,31 @@ package final class HTTPServer: Sendable {
         poller.enqueue { [table] in
             for channel in table.channels { channel.close(promise: nil) }
         }
+    }
+}
+
+/// Closes a connection that has too many requests in one read.
+///
+/// `HTTPServerPipelineHandler` keeps decoded requests until their turn, in twenty times the memory of their text. It
+/// reads again only after the last one.
+private final class PipelineLimit: ChannelDuplexHandler {
+    typealias InboundIn = HTTPServerRequestPart
+    typealias OutboundIn = HTTPServerResponsePart
+
+    private let maxCount: Int
+    private var count = 0
+
+    init(maxCount: Int) {
+        self.maxCount = maxCount
+    }
+
+    func read(context: ChannelHandlerContext) {
+        if count <= maxCount { count = 0 }
+        context.read()
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        if case .head = unwrapInboundIn(data) { count += 1 }
+        if count <= maxCount { context.fireChannelRead(data) } else { context.close(promise: nil) }
     }
 }

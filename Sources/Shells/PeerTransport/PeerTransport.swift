@@ -176,6 +176,7 @@ package struct PeerTransportSettings: Sendable {
         self.clock = clock
         server = HTTPServerSettings()
         server.inputChunkByteCount = 64 << 10
+        server.maxPipelinedCount = 16
         // Snapshots have their own limit.
         server.maxBodyByteCount = .max
         server.progressExtendsTimeout = true
