@@ -294,14 +294,17 @@ def test_many_keys_of_a_lease_at_a_follower():
             check("the follower returns 18 MB of keys", len(client.call("Lease/LeaseTimeToLive", ID=7, keys=True)["keys"]) == 1800)
 
 
-def test_many_messages_in_one_request(server):
+MANY_VALUES = "--max-txn-ops=10000"  # raises the limit on the JSON values of a request to 902,144
+
+
+def test_many_messages_in_one_request():
     """With quadratic cost, each of the requests takes hours."""
     def create(**fields):
         return json.dumps({"create_request": {"key": b64("k"), **fields}})
     count = 30_000
     bodies = {"empty messages": ("{}" * 500_000, 0),
               "progress requests beside a watch that starts in the future": (create(start_revision=1 << 40) + create() * count + '{"progress_request":{}}' * 100_000, count + 1)}
-    with HTTPClient(server.endpoint, timeout=120) as client:
+    with Server(flags=[MANY_VALUES]) as server, HTTPClient(server.endpoint, timeout=120) as client:
         for name, (body, response_count) in bodies.items():
             with client.stream("/v3/watch", body + create(watch_id=-7)) as response:
                 last = [response.readline() for _ in range(response_count + 1)][-1]
@@ -410,7 +413,7 @@ def test_ranges_that_no_client_awaits():
 
 def test_many_messages_with_an_expensive_token():
     """The requests would take hours if each message paid for the token."""
-    with Server(flags=["--bcrypt-cost=4"]) as server, HTTPClient(server.endpoint, timeout=60) as client:
+    with Server(flags=["--bcrypt-cost=4", MANY_VALUES]) as server, HTTPClient(server.endpoint, timeout=60) as client:
         client.call("auth/user/add", name="root", password="r")
         client.call("auth/user/grant", user="root", role="root")
         client.call("auth/enable")
