@@ -47,7 +47,7 @@ final class HTTPConnectionTable: Sendable {
 
         func network(of id: ID) -> UInt64 { ((channels[id] ?? nil) as? BaseChannel)?.origin?.network ?? 0 }
 
-        /// Returns the oldest busy connection of a network with more than a number of them.
+        /// Returns the oldest busy connection of a largest network; nil unless that network has more than `count`.
         func busyConnection(ofNetworkAbove count: Int) -> ID? {
             busy.first.flatMap { busy.count(of: $0.network) > count ? $0.id : nil }
         }
@@ -138,8 +138,8 @@ final class HTTPConnectionTable: Sendable {
         }
     }
 
-    /// Returns whether a busy connection may begin an exchange. It can last for days, so an eighth of the slots is
-    /// reserved for probes and other calls. If the others are in use, it takes one from a network that has more.
+    /// Makes room for an exchange by closing a busy connection of a larger network, if necessary. Returns false if
+    /// there is no room. An exchange can last for days, so an eighth of the slots is reserved for probes and calls.
     func makeRoom(forExchange id: ID?) -> Bool {
         guard let id else { return false }
         var replaced: (any Channel)?

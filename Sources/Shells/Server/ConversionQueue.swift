@@ -5,7 +5,7 @@ internal import Synchronization
 
 /// Converts the expensive JSON texts of the gateway on a separate thread, and lets their clients take turns.
 ///
-/// A text with many values takes up to a tenth of a second, and no user is known before the conversion. On the HTTP
+/// A text with many values takes up to half a second, and no user is known before the conversion. On the HTTP
 /// server's thread, a stranger could delay all other requests and probes. The thread exists only while there are jobs.
 package final class ConversionQueue: Sendable {
     /// The conversion of one text.
@@ -38,7 +38,7 @@ package final class ConversionQueue: Sendable {
 
     /// Maximum `JSONGateway.conversionCost` of a text that is converted without this queue.
     static let maxImmediateCost = 20 << 10
-    /// As long as the default timeout of a request.
+    /// Maximum waiting time of a job, equal to the default request timeout.
     private static let maxWaitNanoseconds: UInt64 = 7_000_000_000
 
     private let state: Mutex<State>
@@ -54,7 +54,7 @@ package final class ConversionQueue: Sendable {
 
     /// Adds the job for a text with a length in bytes and a `JSONGateway.conversionCost`.
     package func add(_ job: Job, byteCount: Int, cost: Int, host: String) {
-        // A proxy has many clients. Its cheap texts do not wait behind those that cost eight times as much.
+        // Each range of costs (a factor of eight) has its own turns, because the clients of a proxy share an address.
         let client = "\(host) \(cost.leadingZeroBitCount / 3)"
         let (rejected, needsThread) = state.withLock { state in
             let rejected = state.waiting.add(
