@@ -96,7 +96,7 @@ package struct CertificateIdentity: Hashable, Sendable {
     /// It is not a `String`, which would regard different sequences of characters as equal.
     package let commonName: Bytes
     /// Host names of which one must belong to the client's address; empty if no lookup is necessary. Otherwise, the
-    /// client is accepted only after `ClientAddress.check`.
+    /// client is accepted only after `HostNameCheck.run`.
     package let hostsToResolve: [String]
 
     package init(commonName: Bytes = [], hostsToResolve: [String] = []) {

@@ -235,7 +235,7 @@ final class AcceptorLoop {
             // certificate.
             arrival.state = .resolving
             nonisolated(unsafe) let finish = { [self] (reason: String?) in verified(arrival, rejection: reason) }
-            ClientAddress.check(address: host, hosts: hosts) { [poller] reason in
+            HostNameCheck.run(address: host, hosts: hosts) { [poller] reason in
                 poller.enqueue { unsafe finish(reason) }
             }
         case .failed(.tls(let reason))?: verified(arrival, rejection: reason)

@@ -221,7 +221,7 @@ import X509
     @Test(arguments: [("localhost", true), ("LOCALHOST", true), ("127.1", false), ("localhost\0.a", false)])
     func hostsOfPeers(host: String, isAccepted: Bool) async {
         let reason = await withCheckedContinuation { continuation in
-            ClientAddress.check(address: "::ffff:127.0.0.1", hosts: [host]) { continuation.resume(returning: $0) }
+            HostNameCheck.run(address: "::ffff:127.0.0.1", hosts: [host]) { continuation.resume(returning: $0) }
         }
         #expect((reason == nil) == isAccepted)
     }

@@ -4,7 +4,7 @@ internal import X509
 
 /// The check that a member connects from an address of a host name in its certificate (etcd v3.6
 /// `client/pkg/transport/listener_tls.go`, `isHostInDNS`).
-package enum ClientAddress {
+package enum HostNameCheck {
     private struct Claim: Hashable {
         let address: String
         let hosts: [String]
@@ -20,7 +20,7 @@ package enum ClientAddress {
     ///   - address: The client's IP address.
     ///   - hosts: The `hostsToResolve` of the client's identity.
     ///   - completion: Receives the reason if the client is rejected, and nil otherwise.
-    package static func check(address: String, hosts: [String], completion: @escaping @Sendable (String?) -> Void) {
+    package static func run(address: String, hosts: [String], completion: @escaping @Sendable (String?) -> Void) {
         // An IPv6 socket reports IPv4 clients with mapped addresses.
         let address = IPAddress(address)?.description ?? address
         lookups.run(Claim(address: address, hosts: hosts)) {
