@@ -221,3 +221,22 @@ package protocol CallCounter: AnyObject {
     /// - Parameter start: Time in nanoseconds on the clock of `CallTransport.clockNanoseconds` when it began.
     func countEnd(of method: MethodIndex, _ status: StatusCode, start: UInt64)
 }
+
+/// The address of a client.
+package struct ClientAddress {
+    /// `host:port`, or `@` for a Unix socket.
+    package let text: String
+
+    /// - Parameter peer: In the format of `CallTransport.peer`.
+    package init(peer: String) {
+        if peer.hasPrefix("ipv") {
+            // The gRPC core escapes the brackets of IPv6 addresses.
+            text = String(peer.dropFirst("ipv4:".count)).replacing("%5B", with: "[").replacing("%5D", with: "]")
+        } else {
+            text = peer.hasPrefix("unix") ? "@" : peer
+        }
+    }
+
+    /// The address without its port, which all connections of the client share.
+    package var host: String { String(text[..<(text.lastIndex(of: ":") ?? text.endIndex)]) }
+}

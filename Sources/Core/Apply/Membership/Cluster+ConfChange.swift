@@ -185,6 +185,9 @@ extension ConfState {
 }
 
 extension ConfState {
+    /// Returns whether the member is the only voter.
+    package func isSoleVoter(_ id: MemberID) -> Bool { voters == [id.rawValue] && votersOutgoing.isEmpty }
+
     /// True if the same members have the same roles, in any order.
     package func hasSameMembers(as other: ConfState) -> Bool {
         voters.sorted() == other.voters.sorted() && learners.sorted() == other.learners.sorted()

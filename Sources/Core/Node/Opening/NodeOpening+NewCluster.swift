@@ -64,11 +64,6 @@ extension WALContents {
     }
 }
 
-extension ConfState {
-    /// Returns whether the member is the only voter.
-    func isSoleVoter(_ id: MemberID) -> Bool { voters == [id.rawValue] && votersOutgoing.isEmpty }
-}
-
 /// The cluster of a member whose data directory is empty. If there is a log, it contains this information, and this
 /// value is ignored (etcd v3.6 `server/etcdserver/bootstrap.go`).
 package enum ClusterStart: Equatable, Sendable {
