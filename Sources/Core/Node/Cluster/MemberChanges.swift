@@ -247,7 +247,8 @@ package final class MemberChanges: Component {
 
     /// Confirms a removal once a restart of the sole voter would find it committed.
     func logSynced() {
-        guard case (.applied(let index, let response), let waiter)? = proposed, index <= state.log.syncedCommitIndex
+        guard case (.applied(let index, let response), let waiter)? = proposed,
+            index <= state.log.syncedCommitIndex || Canary.removalConfirmedEarly.isChosen
         else { return }
         proposed = nil
         state.respond(waiter.token, .success(response))

@@ -68,6 +68,7 @@ package struct CanaryHunt: Sendable {
                 Self(.member, 20)
             case .pausedEntriesSkipped, .logExceedsLimit, .pausedFollowersGrow: Self(.cluster, 10, Self.littleMemory)
             case .configurationNotStored: Self(.cluster, 20, "members=3,faults.change-members=100,faults.crash=60")
+            case .removalConfirmedEarly: Self(.cluster, 20, "members=1,change-bias=2,faults.change-members=100")
             case .metaBeforePages: Self(.member, 40, "events-between-crashes=30,crashes=20")
             case .storesOutdated: Self(.cluster, 10, Self.smallLogs)
             case .revisionBackAfterCompaction: Self(.member, 40, "compactions=100,watches=0")

@@ -228,6 +228,7 @@ extension ClusterSimulation {
             guard host.expectsStop else { throw SimulationFailure("a snapshot failed: \(result)") }
         case .leaseKeys(let least):
             if case .success(let reply) = result { try checkLeaseKeys(reply, leastRevision: least) }
+        case .removal(let id): if case .success = result { try host.checkConfirmedRemoval(of: id) }
         case .memberChange, .stranger: break
         case .health: unreachable("health requests are not gRPC calls")
         }

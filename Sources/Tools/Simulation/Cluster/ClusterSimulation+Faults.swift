@@ -256,6 +256,7 @@ extension ClusterSimulation {
             let other = known[chance.below(known.count)].id
             var request = MemberRemoveRequest()
             request.id = (victim ?? other).rawValue
+            purposes[token] = .removal(victim ?? other)
             member.call(.memberRemove, request, token)
         } else {
             let learners = member.node.applier.cluster.members.filter(\.isLearner)

@@ -137,6 +137,7 @@ extension ClusterSimulation {
         guard !entries.isEmpty else { return }
         var isNews = false
         for entry in entries {
+            host.noteRemoval(entry)
             guard let news = try committed.applied(entry, by: member.node.memberID) else { continue }
             isNews = true
             try checkQuorum(entry, member, host)

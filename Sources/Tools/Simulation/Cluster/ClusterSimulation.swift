@@ -113,6 +113,7 @@ package final class ClusterSimulation {
         /// The keys of a lease, which must include the changes up to this revision.
         case leaseKeys(leastRevision: Int64)
         case memberChange
+        case removal(MemberID)
         /// A watch with an invented token, which may end with any error.
         case stranger
     }

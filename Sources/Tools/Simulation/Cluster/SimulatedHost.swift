@@ -63,6 +63,9 @@ final class SimulatedHost {
     var memory = DurableMemory()
     private var durableTerm = Term.zero
     private var durableVote = MemberID.none
+    private var durableCommitIndex: UInt64 = 0
+    /// The member whose removal was applied last, and the index of that entry.
+    private var latestRemoval: (id: MemberID, index: UInt64)?
     /// Disk calls that failed although the member continued.
     private var ignoredFaults: [SimulatedDisk.TriggeredFault] = []
     /// Time until which each queue is busy with disk calls.
@@ -380,7 +383,26 @@ final class SimulatedHost {
 
     // MARK: Durability
 
+    /// Records an applied entry if it removes a member.
+    func noteRemoval(_ entry: RaftEntry) {
+        guard entry.type == .confChange, let change = try? ConfChange(decoding: entry.data ?? []),
+            change.type == .removeNode, MemberID(change.nodeID) != latestRemoval?.id
+        else { return }
+        latestRemoval = (MemberID(change.nodeID), entry.index)
+    }
+
+    /// Checks that a sole voter could restart alone once it has confirmed a removal.
+    func checkConfirmedRemoval(of removed: MemberID) throws(SimulationFailure) {
+        guard member?.node.raft.configuration.voters == [id.rawValue], let latestRemoval, latestRemoval.id == removed,
+            latestRemoval.index > durableCommitIndex
+        else { return }
+        throw SimulationFailure(
+            "\(name) confirmed the removal in entry \(latestRemoval.index), "
+                + "but its synced commit index is \(durableCommitIndex)")
+    }
+
     private func note(_ batch: LogBatch) {
+        durableCommitIndex = batch.hardState?.commit ?? durableCommitIndex
         if let state = batch.hardState { (durableTerm, durableVote) = (Term(state.term), MemberID(state.vote)) }
         void(by: batch)
         for entry in batch.entries { durableTerms[entry.index] = entry.term }
