@@ -3,6 +3,7 @@
 etcd 3.6.14 checks a certificate only during the handshake."""
 import contextlib
 import resource
+import socket
 import ssl
 import time
 from pathlib import Path
@@ -126,6 +127,34 @@ def test_revocation_during_a_transient_failure(tmp_path: Path) -> None:
         resource.prlimit(server.process.pid, resource.RLIMIT_NOFILE, limits)
         check("the list applies once it is readable", watch.is_closed_within(CLOSING_SECONDS), "the connection is open")
         check("the failure is logged once", failure_count() == 1, server.log_tail())
+
+
+@pytest.mark.parametrize("revoked", ["late", "other"])
+def test_revocation_during_a_handshake(revoked: str, tmp_path: Path) -> None:
+    """The client holds back the last byte of its handshake, so that the server has already verified its certificate."""
+    certificates, revocations = Certificates(str(tmp_path)), str(tmp_path / "current.crl")
+    authority = certificates.authority
+    pair, _ = authority.issue("late"), authority.issue("other")
+    replace(authority.revoke(), revocations)
+    flags = ["--client-cert-auth", "--trusted-ca-file", authority.certificate, "--client-crl-file", revocations]
+    with SecureServer(certificates, flags, pair) as server, socket.create_connection(server.endpoint.split(":"), CLOSING_SECONDS) as connection:
+        received, unsent = ssl.MemoryBIO(), ssl.MemoryBIO()
+        session = certificates.context("http/1.1", pair=pair).wrap_bio(received, unsent, server_hostname="localhost")
+        while not session.version():
+            try:
+                session.do_handshake()
+            except ssl.SSLWantReadError:
+                connection.sendall(unsent.read())
+                assert received.write(connection.recv(65_536))
+        connection.sendall(unsent.read(unsent.pending - 1))
+        replace(authority.revoke(revoked), revocations)
+        session.write(b"GET /version HTTP/1.0\r\n\r\n")
+        connection.sendall(unsent.read())
+        received.write(connection.makefile("rb").read())
+        response = b""
+        with contextlib.suppress(ssl.SSLError):
+            response = session.read(4096)
+        check(f"the revocation of {revoked} applies at the end of the handshake", (b" 200 " in response) == (revoked == "other"), response)
 
 
 def test_revocation_beside_a_certificate_that_openssl_rejects(tmp_path: Path) -> None:

@@ -109,7 +109,15 @@ final class TLSSession {
             return .failed(.tls("tls: the certificate was not verified"))
         }
         let credentials = Credentials(chain: exchange(&chain, with: []), party: party)
-        context.remember(socket.descriptor, credentials, version: configuration.version.number)
+        // The other side can delay the end of its handshake until after a revocation.
+        let version = context.current().version
+        if version.number != configuration.version.number,
+            case .failure(let rejection) = version.certificates.policy.verify(
+                credentials.chain, of: party, unixSeconds: TLSContext.unixSeconds())
+        {
+            return .failed(.tls("\(rejection)"))
+        }
+        context.remember(socket.descriptor, credentials, version: version.number)
         return .complete(identity)
     }
 
