@@ -71,7 +71,7 @@ func tests() -> [Target] {
         tests(of: "Platform"),
         tests(of: "Edge", use: "SimulatedPlatform RawSockets"),
         tests(of: "GRPCCore"),
-        tests(of: "HTTP", use: "RawSockets NIOEmbedded"),
+        tests(of: "HTTP", use: "Environment RawSockets NIOEmbedded"),
         tests(of: "PeerTransport", use: "SimulatedPlatform AllocationCounting RawSockets"),
         tests(of: "Server", use: "SimulatedPlatform"),
         tests(of: "martlet", use: "RawSockets"),

@@ -95,7 +95,7 @@ final class TestReceiver: HTTPBodyReceiver {
             #expect(first.isSilent(forMilliseconds: 300))
             let second = server.client()
             second.write(head + "700\r\n\r\n" + String(repeating: "x", count: 700))
-            #expect(second.verdict().hasPrefix("413"))
+            #expect(second.verdict().hasPrefix("503"))
             first.close()
             #expect(
                 wait {

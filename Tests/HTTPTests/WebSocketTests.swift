@@ -189,7 +189,7 @@ import Testing
             let hostile = connect(server, "/stream")
             hostile.write([0x81, 0xfe, 3, 0, 0, 0, 0, 0] + Bytes(repeating: 0, count: 632))
             #expect(hostile.isSilent())
-            for (body, status) in [("small", "200"), (String(repeating: "large", count: 5), "413")] {
+            for (body, status) in [("small", "200"), (String(repeating: "large", count: 5), "503")] {
                 let client = server.client()
                 client.write("POST /echo HTTP/1.1\r\nHost: x\r\nContent-Length: \(body.count)\r\n\r\n" + body)
                 #expect(client.verdict().hasPrefix(status))

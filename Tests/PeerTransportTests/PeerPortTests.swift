@@ -72,10 +72,12 @@ import Testing
         let raw = RawConnection(port: a.port)
         raw.request("POST", "/raft", bodyByteCount: 1 << 40, body: Bytes(repeating: 0, count: 2000))
         #expect(raw.verdict().hasPrefix("413"))
-        let other = RawConnection(port: a.port)
+        a.stop()
+        let b = try TestPeer(0xB2)
+        let other = RawConnection(port: b.port)
         other.request("POST", "/leases", bodyByteCount: 1 << 40, body: Bytes(repeating: 0, count: 100_000))
         #expect(other.verdict().hasPrefix("413"))
-        a.stop()
+        b.stop()
     }
 
     @Test func allBodiesTogetherAreLimited() throws {
@@ -85,7 +87,7 @@ import Testing
         #expect(first.isSilent(forMilliseconds: 300))
         let second = RawConnection(port: a.port)
         second.request("POST", "/raft", bodyByteCount: 700, body: Bytes(repeating: 0, count: 700))
-        #expect(second.verdict().hasPrefix("413"))
+        #expect(second.verdict().hasPrefix("503"))
         first.close()
         #expect(
             a.wait {

@@ -230,7 +230,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         waitStart = .now()
         if let rejection = head.rejection { return reject(rejection) }
         let byteCount = head.excessByteCount
-        guard table.reserveBuffer(byteCount: byteCount, for: id) else { return reject(.invalidRequest(431)) }
+        guard table.reserveBuffer(byteCount: byteCount, for: id) else { return reject(.tooManyRequests) }
         headByteCount = byteCount
         guard let (received, action) = port.decide(head, isSecure: context.origin?.isSecure == true, self) else {
             return reject(.invalidRequest(400))
@@ -267,9 +267,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         request?.bodyByteCount += chunk.readableBytes
         if case .receive(let receiver) = action { receiver.receive(chunk) }
         if action.bufferedByteCount == nil { return }
-        guard table.reserveBuffer(byteCount: chunk.readableBytes, for: id) else {
-            return reject(.invalidRequest(413))
-        }
+        guard table.reserveBuffer(byteCount: chunk.readableBytes, for: id) else { return reject(.tooManyRequests) }
         request?.content.body += chunk.readableBytesView
     }
 

@@ -1,0 +1,218 @@
+internal import Edge
+internal import NIOCore
+internal import Primitives
+
+/// The resources that the connections of a server share: slots, and memory for requests and for unread responses.
+///
+/// A closed connection keeps its slot while its request is still in the core. Otherwise, clients could overload the
+/// core by sending requests and disconnecting. If all slots are in use, a new connection replaces a connection that
+/// waits for its client (`EvictionOrder`), so that idle connections exclude neither probes nor peers. Other slots and
+/// memory are taken only from a network that has more, so that one client can neither keep them all nor harm smaller
+/// ones.
+///
+/// It only decides. The owner closes the connections in `takeEvicted` after each call.
+struct HTTPBudget {
+    /// Identifies a connection or a stream of HTTP/2.
+    struct ID: Hashable, Sendable {
+        fileprivate let number: UInt64
+    }
+
+    /// The state of a connection, which decides who may replace it.
+    enum Activity {
+        /// It waits for a request, or for its client to read a response. Before the deadline, only a new connection or
+        /// a stream of a smaller network may replace it.
+        case waiting(protectedUntil: NIODeadline)
+        /// It has a request in progress.
+        case busy
+    }
+
+    private struct Slot {
+        let network: UInt64
+        /// The reserved memory in bytes.
+        var byteCount = 0
+    }
+
+    private let maxCount: Int
+    private let maxByteCount: Int
+    /// Memory in bytes that each connection may use even above the limit, so that ordinary requests continue. For all
+    /// connections, it is an eighth of the limit.
+    private let guaranteedByteCount: Int
+
+    private var slots: [ID: Slot] = [:]
+    private var waiting = EvictionOrder<(id: ID, network: UInt64, protectedUntil: NIODeadline)>()
+    private var busy = EvictionOrder<(id: ID, network: UInt64)>(minCrowdCount: 2)
+    private var unread = UnreadResponses()
+    /// The reserved memory in bytes of each network's slots, unless it is 0.
+    private var networkByteCounts: [UInt64: Int] = [:]
+    /// All reserved memory in bytes, including that of connections without a slot.
+    private var byteCount = 0
+    private var evicted: [ID] = []
+    private var nextNumber: UInt64 = 0
+
+    init(_ settings: HTTPServerSettings) {
+        maxCount = settings.maxConnectionCount
+        maxByteCount = settings.maxBufferedByteCount
+        guaranteedByteCount = maxByteCount / 8 / max(1, maxCount)
+    }
+
+    var isEmpty: Bool { slots.isEmpty }
+
+    /// Returns the connections that must be closed, and forgets them.
+    mutating func takeEvicted() -> [ID] { exchange(&evicted, with: []) }
+
+    // MARK: Slots
+
+    /// Returns the slot for a new connection; nil if there is none.
+    ///
+    /// - Parameter isFurtherStream: Whether the slot is for a stream other than the first of its connection.
+    mutating func add(from network: UInt64, isFurtherStream: Bool, now: NIODeadline) -> ID? {
+        if slots.count == maxCount {
+            if let first = waiting.first,
+                !isFurtherStream || first.protectedUntil <= now || waiting.hasCrowd && first.network != network
+            {
+                evict(first.id)
+            } else if !evictBusy(ofNetworkAbove: busy.count(of: network) + 1) {
+                return nil
+            }
+        }
+        let id = ID(number: nextNumber)
+        nextNumber += 1
+        slots[id] = Slot(network: network)
+        assertAlways(slots.count <= maxCount, "an eviction frees a slot")
+        return id
+    }
+
+    mutating func set(_ activity: Activity, of id: ID) {
+        guard let network = slots[id]?.network else { return }
+        unread.remove(id)
+        switch activity {
+        case .waiting(let end):
+            busy.remove(number: id.number)
+            waiting.append((id, network, end), number: id.number, from: network)
+        case .busy:
+            waiting.remove(number: id.number)
+            busy.append((id, network), number: id.number, from: network)
+        }
+    }
+
+    /// Returns whether a busy connection may begin an exchange. An exchange can last for days, so an eighth of the
+    /// slots is reserved for probes and calls.
+    mutating func admitExchange(of id: ID) -> Bool {
+        guard let network = slots[id]?.network else { return false }
+        return slots.count - waiting.count <= maxCount - maxCount / 8
+            || evictBusy(ofNetworkAbove: busy.count(of: network))
+    }
+
+    /// Releases the slot of a connection, if it has one. Its memory is released separately.
+    mutating func remove(_ id: ID) {
+        guard let slot = slots.removeValue(forKey: id) else { return }
+        charge(-slot.byteCount, to: slot.network)
+        unread.remove(id)
+        waiting.remove(number: id.number)
+        busy.remove(number: id.number)
+    }
+
+    private mutating func evict(_ id: ID) {
+        remove(id)
+        evicted.append(id)
+    }
+
+    /// Evicts the oldest busy connection of a largest network. Returns false unless that has more than `count`.
+    private mutating func evictBusy(ofNetworkAbove count: Int) -> Bool {
+        guard let first = busy.first, busy.count(of: first.network) > count else { return false }
+        evict(first.id)
+        return true
+    }
+
+    // MARK: Requests
+
+    /// Reserves memory for a part of a request. Above the limit, it evicts the largest requests of networks with more
+    /// memory until they have freed as much, or returns false.
+    mutating func reserve(byteCount count: Int, for id: ID) -> Bool {
+        guard let slot = slots[id] else { return false }
+        let isGuaranteed = slot.byteCount + count <= guaranteedByteCount
+        var missingCount = isGuaranteed ? 0 : min(count, byteCount + count - maxByteCount)
+        while missingCount > 0 {
+            guard let largest = largestSlot(ofNetworkAbove: networkByteCounts[slot.network, default: 0] + count) else {
+                return false
+            }
+            missingCount -= largest.value.byteCount
+            evict(largest.key)
+        }
+        change(byteCount: count, of: id)
+        return true
+    }
+
+    mutating func release(byteCount count: Int, of id: ID) {
+        change(byteCount: -count, of: id)
+        assertAlways(byteCount >= 0, "only reserved memory is released")
+    }
+
+    /// Returns the slot with most memory in the largest network; nil unless that has more than `byteCount`. The time is
+    /// linear, but each call ends a request.
+    private func largestSlot(ofNetworkAbove byteCount: Int) -> (key: ID, value: Slot)? {
+        guard let largest = networkByteCounts.max(by: { $0.value < $1.value }), largest.value > byteCount else {
+            return nil
+        }
+        return slots.lazy.filter { $0.value.network == largest.key }.max { $0.value.byteCount < $1.value.byteCount }
+    }
+
+    private mutating func change(byteCount count: Int, of id: ID) {
+        byteCount += count
+        guard let network = slots[id]?.network else { return }
+        slots[id]?.byteCount += count
+        charge(count, to: network)
+    }
+
+    private mutating func charge(_ count: Int, to network: UInt64) {
+        let total = networkByteCounts[network, default: 0] + count
+        networkByteCounts[network] = total == 0 ? nil : total
+    }
+
+    // MARK: Responses
+
+    /// Evicts connections with unread responses until there is memory for another one.
+    mutating func makeRoom(forResponse byteCount: Int) {
+        for id in unread.makeRoom(for: byteCount) { evict(id) }
+    }
+
+    /// Notes the size in bytes of a long response that a client has not read yet; nil if there is none.
+    mutating func setUnread(byteCount: Int?, of id: ID) {
+        if let byteCount, slots[id] != nil { unread.insert(id, byteCount: byteCount) } else { unread.remove(id) }
+    }
+}
+
+/// A budget for the long responses that the core has not charged, such as metrics. A new one replaces the oldest.
+struct UnreadResponses {
+    typealias ID = HTTPBudget.ID
+
+    /// Size in bytes above which a response counts.
+    static let longByteCount = 16 << 10
+    /// Maximum total size in bytes. A single response may exceed it.
+    private static let maxByteCount = 16 << 20
+
+    private var responses: [ID: (byteCount: Int, number: Int)] = [:]
+    private var byteCount = 0
+    private var insertedCount = 0
+
+    /// Removes responses until a new one fits, and returns their connections.
+    mutating func makeRoom(for count: Int) -> [ID] {
+        func fits() -> Bool { byteCount + count <= Self.maxByteCount }
+        if fits() { return [] }
+        var removed: [ID] = []
+        for (id, _) in responses.sorted(by: { $0.value.number < $1.value.number }) where !fits() {
+            remove(id)
+            removed.append(id)
+        }
+        return removed
+    }
+
+    mutating func insert(_ id: ID, byteCount count: Int) {
+        remove(id)
+        insertedCount += 1
+        responses[id] = (count, insertedCount)
+        byteCount += count
+    }
+
+    mutating func remove(_ id: ID) { byteCount -= responses.removeValue(forKey: id)?.byteCount ?? 0 }
+}

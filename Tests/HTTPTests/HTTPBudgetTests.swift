@@ -1,0 +1,141 @@
+import Environment
+import NIOCore
+import Testing
+
+@testable import HTTP
+
+/// Random connections of several networks, whose evictions are checked against a plain list.
+@Suite struct HTTPBudgetTests {
+    private struct Model {
+        struct Connection {
+            let id: HTTPBudget.ID
+            let network: UInt64
+            var isBusy = false
+            var byteCount = 0
+        }
+
+        static let (maxCount, maxByteCount, guaranteedByteCount) = (64, 51_200, 100)
+
+        var budget: HTTPBudget
+        var connections: [Connection] = []
+        /// The outcomes that have occurred.
+        var outcomes: Set<String> = []
+
+        init() {
+            var settings = HTTPServerSettings()
+            (settings.maxConnectionCount, settings.maxBufferedByteCount) = (Self.maxCount, Self.maxByteCount)
+            budget = HTTPBudget(settings)
+        }
+
+        var byteCount: Int { connections.reduce(0) { $0 + $1.byteCount } }
+
+        func byteCount(of network: UInt64) -> Int {
+            connections.reduce(0) { $0 + ($1.network == network ? $1.byteCount : 0) }
+        }
+
+        func busyCount(of network: UInt64) -> Int { connections.count { $0.isBusy && $0.network == network } }
+
+        var mostBusyCount: Int { Set(connections.map(\.network)).map(busyCount).max() ?? 0 }
+
+        mutating func close(_ connection: Connection) {
+            connections.removeAll { $0.id == connection.id }
+            budget.release(byteCount: connection.byteCount, of: connection.id)
+            budget.remove(connection.id)
+        }
+
+        /// Closes the evicted connections, each after a check.
+        mutating func closeEvicted(_ outcome: String, isJustified: (Model, Connection) -> Bool) throws {
+            for id in budget.takeEvicted() {
+                let victim = try #require(connections.first { $0.id == id })
+                #expect(isJustified(self, victim), "\(outcome)")
+                outcomes.insert(
+                    outcome + (outcome == "connection" && !victim.isBusy ? " evicts an idle one" : " evicts"))
+                close(victim)
+            }
+        }
+
+        mutating func add(from network: UInt64) throws {
+            let id = budget.add(from: network, isFurtherStream: false, now: .uptimeNanoseconds(0))
+            try closeEvicted("connection") { model, victim in
+                let isLarger = model.busyCount(of: victim.network) > model.busyCount(of: network) + 1
+                return model.connections.count == Self.maxCount
+                    && (!victim.isBusy || isLarger && model.connections.allSatisfy(\.isBusy))
+            }
+            guard let id else {
+                // `EvictionOrder` compares networks only within a factor of two.
+                #expect(connections.count(where: \.isBusy) == Self.maxCount)
+                #expect(mostBusyCount < 2 * (busyCount(of: network) + 1))
+                outcomes.insert("connection is refused")
+                return
+            }
+            connections.append(Connection(id: id, network: network))
+            setBusy(false, at: connections.count - 1)
+        }
+
+        mutating func setBusy(_ isBusy: Bool, at index: Int) {
+            connections[index].isBusy = isBusy
+            budget.set(isBusy ? .busy : .waiting(protectedUntil: .distantFuture), of: connections[index].id)
+        }
+
+        mutating func beginExchange(at index: Int) throws {
+            setBusy(true, at: index)
+            let network = connections[index].network
+            let isFull = connections.count(where: \.isBusy) > Self.maxCount * 7 / 8
+            let isAdmitted = budget.admitExchange(of: connections[index].id)
+            try closeEvicted("exchange") { model, victim in
+                isFull && victim.isBusy && model.busyCount(of: victim.network) > model.busyCount(of: network)
+            }
+            if isAdmitted { return }
+            #expect(isFull && mostBusyCount < 2 * busyCount(of: network))
+            outcomes.insert("exchange is refused")
+        }
+
+        mutating func reserve(_ count: Int, for connection: Connection) throws {
+            let (earlierCount, share) = (byteCount, byteCount(of: connection.network) + count)
+            let isFree =
+                byteCount + count <= Self.maxByteCount || connection.byteCount + count <= Self.guaranteedByteCount
+            let isReserved = budget.reserve(byteCount: count, for: connection.id)
+            try closeEvicted("body") { model, victim in
+                !isFree && victim.byteCount > 0 && model.byteCount(of: victim.network) > share
+            }
+            guard isReserved else {
+                #expect(!isFree && connections.allSatisfy { byteCount(of: $0.network) <= share })
+                outcomes.insert("body is refused")
+                return
+            }
+            connections[try #require(connections.firstIndex { $0.id == connection.id })].byteCount += count
+            #expect(isFree || byteCount <= max(earlierCount, Self.maxByteCount))
+        }
+    }
+
+    @Test func onlyLargerNetworksYieldBusySlotsAndMemory() throws {
+        var outcomes: Set<String> = []
+        for seed in 1...8 as ClosedRange<UInt64> {
+            var (entropy, model) = (SeededEntropy(seed: seed), Model())
+            func below(_ bound: Int) -> Int { Int.random(in: 0..<bound, using: &entropy) }
+            for _ in 0..<1200 {
+                // The sizes of the networks differ.
+                try model.add(from: UInt64(below(1 + below(1 << Int(seed)))))
+                let index = below(model.connections.count)
+                switch below(20) {
+                case 0: model.close(model.connections[index])
+                case 1: model.setBusy(false, at: index)
+                case 2...9: try model.reserve(1 + below(1 << below(15)), for: model.connections[index])
+                default: try model.beginExchange(at: index)
+                }
+                if below(2) == 0, let waiting = model.connections.firstIndex(where: { !$0.isBusy }) {
+                    model.setBusy(true, at: waiting)
+                }
+                #expect(model.connections.count <= Model.maxCount && model.byteCount <= Model.maxByteCount * 9 / 8)
+            }
+            for connection in model.connections { model.close(connection) }
+            #expect(model.budget.isEmpty)
+            outcomes.formUnion(model.outcomes)
+        }
+        #expect(
+            outcomes == [
+                "connection evicts an idle one", "connection evicts", "connection is refused", "exchange evicts",
+                "exchange is refused", "body evicts", "body is refused",
+            ])
+    }
+}
