@@ -12,14 +12,13 @@ class BaseChannel: Channel, ChannelCore, @unchecked Sendable {
     let eventLoop: any EventLoop
     /// The other side; nil if the channel has no `Connection`.
     let origin: ConnectionOrigin?
-    private let maxUnsentByteCount: Int
+    /// Size in bytes of the unsent output above which the channel is not writable, until half of it is left.
+    var maxUnsentByteCount: Int
     private let closePromise: EventLoopPromise<Void>
     private var ownPipeline: ChannelPipeline?
     private let isActiveFlag = Atomic(false)
     private let isWritableFlag = Atomic(true)
 
-    /// - Parameter maxUnsentByteCount: Size of the unsent output above which the channel is not writable, until half of
-    ///   it is left.
     init(on eventLoop: any EventLoop, origin: ConnectionOrigin?, maxUnsentByteCount: Int) {
         self.eventLoop = eventLoop
         self.origin = origin

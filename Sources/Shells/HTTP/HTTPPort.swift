@@ -112,10 +112,14 @@ package protocol HTTPBodyWriter: AnyObject {
 
 /// The body of a response. Used only on the server's event loop.
 package final class HTTPResponseStream {
+    /// Size in bytes of the unsent data above which a stream is not writable.
+    private static let maxUnsentByteCount = 1 << 20
+
     private let channel: any Channel
 
     init(_ channel: any Channel) {
         self.channel = channel
+        (channel as? BaseChannel)?.maxUnsentByteCount = Self.maxUnsentByteCount
     }
 
     /// Whether the unsent data is below its limit.

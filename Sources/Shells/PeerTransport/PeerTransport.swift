@@ -180,7 +180,6 @@ package struct PeerTransportSettings: Sendable {
         // Snapshots have their own limit.
         server.maxBodyByteCount = .max
         server.progressExtendsTimeout = true
-        server.maxUnsentByteCount = 1 << 20
     }
 }
 

@@ -150,6 +150,7 @@ extension PeerTransportSettings {
         dialer.connectNanoseconds = 1_000_000_000 + configuration.node.electionTimeoutNanoseconds
         dialer.localHost = configuration.peerSourceHost
         acceptor = configuration.acceptor
+        server.maxBufferedByteCount = configuration.clientHTTP.maxBufferedByteCount
         let logger = configuration.logger
         log = { line in logger.log(line) }
     }
