@@ -6,7 +6,7 @@ import socket
 import struct
 import time
 from pathlib import Path
-from typing import Iterator, Tuple
+from typing import Iterator, List, Tuple
 
 import pytest
 
@@ -130,7 +130,7 @@ def test_watches_leave_a_slot_for_another_address(address_count: int, watch_coun
         check("a new address takes the slot of a larger one, and not the oldest watch", status == 200 and oldest.ping() and not watch.is_closed, (text, watch))
 
 
-def pipelining(stack: contextlib.ExitStack, endpoint: str, connection_count: int, request_count: int) -> None:
+def pipelining(stack: contextlib.ExitStack, endpoint: str, connection_count: int, request_count: int) -> List[socket.socket]:
     """Opens connections from another address, and sends requests on all of them without reading."""
     address, request = ("127.0.0.1", int(endpoint.split(":")[1])), b"GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n"
     connections = [stack.enter_context(socket.create_connection(address, PATIENCE, ("127.0.0.2", 0))) for _ in range(connection_count)]
@@ -139,6 +139,7 @@ def pipelining(stack: contextlib.ExitStack, endpoint: str, connection_count: int
         assert connection.recv(4096)
     for connection in connections:
         connection.sendall(request * request_count)
+    return connections
 
 
 def test_pipelined_requests_count_for_their_address() -> None:
@@ -150,6 +151,28 @@ def test_pipelined_requests_count_for_their_address() -> None:
         with HTTPClient(endpoint) as other:
             statuses = [other.request("POST", "/v3/kv/put", '{"key":"YQ=="}')[0] for _ in range(5)]
         check("puts succeed and watches stay beside 950 busy connections", statuses == [200] * 5 and watcher.ping() and not any(it.is_closed for it in watches), statuses)
+
+
+def test_addresses_take_turns() -> None:
+    """The response to a request that waits behind each busy connection would follow thousands of others."""
+    with http_port() as (_, endpoint), contextlib.ExitStack() as stack, HTTPClient(endpoint, PATIENCE) as other:
+        first = pipelining(stack, endpoint, 900, 200)[0]
+        statuses = [other.request("GET", "/version")[0] for _ in range(100)]
+        count = first.recv(1 << 20).count(b"HTTP/1.1 200")
+        check("100 requests end before 100 on one of 900 busy connections", statuses == [200] * 100 and count < 100, count)
+
+
+def test_bodies_on_the_peer_port() -> None:
+    with PlainServer(WITH_LITTLE_MEMORY) as server, contextlib.ExitStack() as stack:
+        with server.client() as client:
+            cluster = client.call("Maintenance/Status")["header"]["cluster_id"]
+        versions = "X-Server-Version: 3.6.0\r\nX-Min-Cluster-Version: 3.0.0"
+        head = f"POST /raft HTTP/1.1\r\nHost: a\r\n{versions}\r\nX-Etcd-Cluster-ID: {cluster:x}\r\nContent-Length: {11 << 20}\r\n\r\n".encode()
+        for _ in range(40):
+            with contextlib.suppress(OSError):
+                stack.enter_context(socket.create_connection(server.ports["peer"].split(":"), PATIENCE)).sendall(head + bytes(10 << 20))
+        problem, megabytes = failure(server.ports["peer"], "/version"), server.memory("VmHWM") >> 20
+        check("400 MB of incomplete messages need at most 200 MB of 512", not problem and megabytes <= 200, f"{megabytes} MB {problem}")
 
 
 def test_pipelined_requests_to_the_peer_port() -> None:

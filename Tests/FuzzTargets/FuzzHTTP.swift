@@ -12,15 +12,18 @@ import Server
 
 /// Low limits, which short inputs reach.
 private let gateway = JSONGateway(maxMessageByteCount: 4096)
-private let server: HTTPServer = {
+private let (unlimitedServer, limitedServer) = (makeServer(maxPipelinedCount: nil), makeServer(maxPipelinedCount: 8))
+
+private func makeServer(maxPipelinedCount: Int?) -> HTTPServer {
     var settings = HTTPServerSettings()
     settings.maxHeaderByteCount = 8192
     settings.inputChunkByteCount = 512
+    settings.maxPipelinedCount = maxPipelinedCount
     settings.maxUnsentByteCount = FuzzSocket.highWaterByteCount
     // The connections have their own event loops.
     guard let poller = try? Poller() else { unreachable("descriptors are available") }
     return HTTPServer(settings: settings, on: poller)
-}()
+}
 
 /// Sends requests and WebSocket frames through the pipeline of the client port, in any order and in any chunks.
 ///
@@ -30,7 +33,9 @@ func fuzzHTTP(_ choices: Choices, _ traffic: Traffic, speaking: ConnectionProtoc
     let services = EchoServices(host.transport)
     let socket = FuzzSocket(traffic)
     let channel = socket.channel
-    let access = choices.oneIn(4) ? HTTPAccess(origins: ["http://a"], hosts: ["a"]) : HTTPAccess()
+    let isRestricted = choices.oneIn(4)
+    let access = isRestricted ? HTTPAccess(origins: ["http://a"], hosts: ["a"]) : HTTPAccess()
+    let server = isRestricted ? limitedServer : unlimitedServer
     let probes = Inbox<HTTPCall>()
     let monitoring = HTTPPort(MonitoringRoutes.all, access: access) { probes.put($0) }
     do {

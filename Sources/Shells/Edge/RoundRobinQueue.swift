@@ -46,3 +46,5 @@ package struct RoundRobinQueue<Element> {
         return next
     }
 }
+
+extension RoundRobinQueue: Sendable where Element: Sendable {}

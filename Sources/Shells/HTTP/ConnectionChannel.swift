@@ -31,13 +31,17 @@ final class ConnectionChannel: BaseChannel, @unchecked Sendable {
     private var isSending = false
     private var isScheduled = false
 
-    /// - Parameter allowsHalfClosure: True to report the end of the input with an event. Otherwise, it closes the
-    ///   channel.
-    init(_ connection: Connection, on poller: Poller, maxUnsentByteCount: Int, allowsHalfClosure: Bool) {
+    /// - Parameters:
+    ///   - eventLoop: Runs its tasks on the poller.
+    ///   - allowsHalfClosure: True to report the end of the input with an event. Otherwise, it closes the channel.
+    init(
+        _ connection: Connection, on poller: Poller, eventLoop: any EventLoop, maxUnsentByteCount: Int,
+        allowsHalfClosure: Bool
+    ) {
         self.connection = connection
         self.poller = poller
         self.allowsHalfClosure = allowsHalfClosure
-        super.init(on: poller, origin: connection.origin, maxUnsentByteCount: maxUnsentByteCount)
+        super.init(on: eventLoop, origin: connection.origin, maxUnsentByteCount: maxUnsentByteCount)
     }
 
     override func activate(_ addHandlers: (ChannelPipeline.SynchronousOperations) throws -> Void) throws {
@@ -58,7 +62,7 @@ final class ConnectionChannel: BaseChannel, @unchecked Sendable {
 
     private func schedule() {
         guard !exchange(&isScheduled, with: true) else { return }
-        poller.enqueue { [self] in
+        eventLoop.execute { [self] in
             isScheduled = false
             send()
             receive()

@@ -169,7 +169,8 @@ package final class HTTPClient {
         return promise.futureResult.assumeIsolated().flatMapThrowing { [self] connection -> any Channel in
             guard !isStopped else { throw HTTPClientError.closed }
             let channel = ConnectionChannel(
-                connection, on: poller, maxUnsentByteCount: Self.maxUnsentByteCount, allowsHalfClosure: false)
+                connection, on: poller, eventLoop: poller, maxUnsentByteCount: Self.maxUnsentByteCount,
+                allowsHalfClosure: false)
             let id = ObjectIdentifier(channel)
             channels[id] = channel
             channel.closeFuture.assumeIsolated().whenComplete { [self] _ in channels[id] = nil }

@@ -11,7 +11,7 @@ package struct HTTPServerSettings: Sendable {
     package var maxBodyByteCount = 64 * 1024
     /// Maximum total size of the long header fields of all current requests and of their incomplete bodies, in bytes.
     package var maxBufferedByteCount = 512 << 20
-    /// Maximum number of open connections and streams (`HTTPConnectionTable`).
+    /// Maximum number of open connections and streams (`HTTPBudget`).
     package var maxConnectionCount = 4096
     /// Maximum number of concurrent streams of a connection with HTTP/2, unless `HTTP2Filter` limits them. The default
     /// is Go's.
@@ -51,12 +51,12 @@ package struct HTTPServerSettings: Sendable {
 /// which decides how to handle the requests. The server never blocks its thread.
 package final class HTTPServer: Sendable {
     private let settings: HTTPServerSettings
-    private let poller: Poller
+    private let turns: NetworkTurns
     private let table: HTTPConnectionTable
 
     package init(settings: HTTPServerSettings = HTTPServerSettings(), on poller: Poller) {
         self.settings = settings
-        self.poller = poller
+        turns = NetworkTurns(on: poller)
         table = HTTPConnectionTable(settings)
     }
 
@@ -76,9 +76,11 @@ package final class HTTPServer: Sendable {
 
         func take(_ connection: Connection, speaking: ConnectionProtocol) {
             guard speaking == .http1 || servesHTTP2 else { return connection.close() }
-            server.poller.enqueue {
+            let eventLoop = server.turns.eventLoop(for: connection.origin.network)
+            eventLoop.execute {
                 let channel = ConnectionChannel(
-                    connection, on: server.poller, maxUnsentByteCount: server.settings.maxUnsentByteCount,
+                    connection, on: server.turns.poller, eventLoop: eventLoop,
+                    maxUnsentByteCount: server.settings.maxUnsentByteCount,
                     allowsHalfClosure: true)
                 // The channel closes itself after an error.
                 try? channel.activate {
@@ -132,7 +134,7 @@ package final class HTTPServer: Sendable {
     /// acceptors have stopped.
     package func beginDrain() {
         // Runs on the server's thread, after connections that were accepted earlier are registered.
-        poller.enqueue { [table] in
+        turns.afterEarlierTasks { [table] in
             for channel in table.channels { channel.pipeline.fireUserInboundEventTriggered(HTTPConnection.Drain()) }
         }
     }
@@ -143,34 +145,8 @@ package final class HTTPServer: Sendable {
     /// Closes all connections in the next poll, or when the poller closes. Afterwards, no connection may be passed to
     /// the server.
     package func close() {
-        poller.enqueue { [table] in
+        turns.afterEarlierTasks { [table] in
             for channel in table.channels { channel.close(promise: nil) }
         }
-    }
-}
-
-/// Closes a connection that has too many requests in one read.
-///
-/// `HTTPServerPipelineHandler` keeps decoded requests until their turn, in twenty times the memory of their text. It
-/// reads again only after the last one.
-private final class PipelineLimit: ChannelDuplexHandler {
-    typealias InboundIn = HTTPServerRequestPart
-    typealias OutboundIn = HTTPServerResponsePart
-
-    private let maxCount: Int
-    private var count = 0
-
-    init(maxCount: Int) {
-        self.maxCount = maxCount
-    }
-
-    func read(context: ChannelHandlerContext) {
-        if count <= maxCount { count = 0 }
-        context.read()
-    }
-
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        if case .head = unwrapInboundIn(data) { count += 1 }
-        if count <= maxCount { context.fireChannelRead(data) } else { context.close(promise: nil) }
     }
 }

@@ -1,5 +1,6 @@
 internal import DequeModule
 internal import NIOCore
+internal import NIOHTTP1
 
 /// Passes the input of a connection to the decoder in small chunks, one for each `read` and turn. Used only on its
 /// event loop.
@@ -87,6 +88,32 @@ final class InputChunker: ChannelDuplexHandler {
         } else if isReadPending {
             context.read()
         }
+    }
+}
+
+/// Closes a connection that has too many requests in one read.
+///
+/// `HTTPServerPipelineHandler` keeps decoded requests until their turn, in twenty times the memory of their text. It
+/// reads again only after the last one.
+final class PipelineLimit: ChannelDuplexHandler, RemovableChannelHandler {
+    typealias InboundIn = HTTPServerRequestPart
+    typealias OutboundIn = HTTPServerResponsePart
+
+    private let maxCount: Int
+    private var count = 0
+
+    init(maxCount: Int) {
+        self.maxCount = maxCount
+    }
+
+    func read(context: ChannelHandlerContext) {
+        if count <= maxCount { count = 0 }
+        context.read()
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        if case .head = unwrapInboundIn(data) { count += 1 }
+        if count <= maxCount { context.fireChannelRead(data) } else { context.close(promise: nil) }
     }
 }
 

@@ -1,0 +1,37 @@
+import Edge
+import NIOCore
+import Synchronization
+import Testing
+
+@testable import HTTP
+
+@Suite struct NetworkTurnsTests {
+    private final class Order: Sendable {
+        let names = Mutex<[String]>([])
+
+        func task(_ name: String) -> @Sendable () -> Void { { self.names.withLock { $0.append(name) } } }
+    }
+
+    @Test func networksAndThePollerTakeTurns() throws {
+        let (poller, order) = (try Poller(), Order())
+        let turns = NetworkTurns(on: poller)
+        for name in ["a1", "a2", "a3"] { turns.eventLoop(for: 1).execute(order.task(name)) }
+        turns.eventLoop(for: 2).execute(order.task("b"))
+        poller.execute(order.task("poller"))
+        poller.close()
+        #expect(order.names.withLock { $0 } == ["a1", "poller", "b", "a2", "a3"])
+    }
+
+    @Test func anActionFollowsTheEarlierTasksOfAllNetworks() throws {
+        let (poller, order) = (try Poller(), Order())
+        let turns = NetworkTurns(on: poller)
+        let loop = turns.eventLoop(for: 1)
+        loop.execute(order.task("a1"))
+        loop.execute { loop.execute(order.task("later")) }
+        loop.execute(order.task("a2"))
+        turns.eventLoop(for: 2).execute(order.task("b"))
+        turns.afterEarlierTasks(order.task("action"))
+        poller.close()
+        #expect(order.names.withLock { $0 } == ["a1", "b", "a2", "action", "later"])
+    }
+}
