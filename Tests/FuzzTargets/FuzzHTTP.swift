@@ -37,7 +37,7 @@ func fuzzHTTP(_ choices: Choices, _ traffic: Traffic, speaking: ConnectionProtoc
     let access = isRestricted ? HTTPAccess(origins: ["http://a"], hosts: ["a"]) : HTTPAccess()
     let server = isRestricted ? limitedServer : unlimitedServer
     let probes = Inbox<HTTPCall>()
-    let monitoring = HTTPPort(MonitoringRoutes.all, access: access) { probes.put($0) }
+    let monitoring = HTTPPort(MonitoringRoutes.all, access: access) { call, _ in probes.put(call) }
     do {
         try channel.pipeline.syncOperations.addHandler(socket)
         let port = host.port.port(access: access, others: monitoring)

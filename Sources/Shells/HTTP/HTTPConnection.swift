@@ -69,6 +69,8 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         output = OutputProgress(settings)
     }
 
+    var network: UInt64 { context?.origin?.network ?? 0 }
+
     // MARK: Lifecycle
 
     package func channelActive(context: ChannelHandlerContext) {

@@ -24,14 +24,16 @@ package struct HTTPPort: Sendable {
 
     /// Creates a port that serves the paths of a route table and ignores bodies.
     ///
-    /// - Parameter handle: Receives the requests that have a route. Called on the server's thread; it must not block.
+    /// - Parameter handle: Receives the requests that have a route, and the networks of their clients. Called on the
+    ///   server's thread; it must not block.
     package init<Route>(
-        _ routes: HTTPRouteTable<Route>, access: HTTPAccess? = nil, handle: @escaping @Sendable (HTTPCall) -> Void
+        _ routes: HTTPRouteTable<Route>, access: HTTPAccess? = nil,
+        handle: @escaping @Sendable (HTTPCall, _ network: UInt64) -> Void
     ) {
-        self.init(access: access) { request, _ in
+        self.init(access: access) { request, connection in
             switch routes.match(request) {
             case .response(let response): .respond(response)
-            case .route: .call(maxBodyByteCount: nil, handle)
+            case .route: .call(maxBodyByteCount: nil) { [network = connection.network] in handle($0, network) }
             }
         }
     }
@@ -143,51 +145,67 @@ package final class HTTPResponseStream {
 
 /// Passes a limited number of calls to a handler at a time, so that a flood of expensive or slow requests cannot delay
 /// or exclude the other work of the handler and of the server.
+///
+/// Networks do not wait for each other, because a call ends in a turn of its network. A network may add a call while it
+/// has fewer calls than there are free places (dynamic threshold; Choudhury and Hahne, 1998).
 package final class HTTPCallQueue: Sendable {
+    private struct Line {
+        var activeCount = 0
+        var waiting = Deque<HTTPCall>()
+
+        var count: Int { activeCount + waiting.count }
+    }
+
     private let maxCount: Int
     private let maxActiveCount: Int
     private let handle: @Sendable (HTTPCall) -> Void
-    private let state = Mutex((activeCount: 0, waiting: Deque<HTTPCall>()))
+    private let state = Mutex((count: 0, lines: [UInt64: Line]()))
 
     /// - Parameters:
     ///   - maxCount: Maximum number of calls that wait or are in progress. Further ones receive the status 503.
-    ///   - maxActiveCount: Maximum number of calls in progress.
+    ///   - maxActiveCount: Maximum number of a network's calls in progress.
     package init(maxCount: Int, maxActiveCount: Int = 1, handle: @escaping @Sendable (HTTPCall) -> Void) {
         self.maxCount = maxCount
         self.maxActiveCount = maxActiveCount
         self.handle = handle
     }
 
-    package func append(_ call: HTTPCall) {
+    package func append(_ call: HTTPCall, from network: UInt64) {
         let isQueued = state.withLock { state in
-            guard state.activeCount + state.waiting.count < maxCount else { return false }
-            state.waiting.append(call)
+            guard state.lines[network]?.count ?? 0 < maxCount - state.count else { return false }
+            state.lines[network, default: Line()].waiting.append(call)
+            state.count += 1
             return true
         }
-        if isQueued { startNext() } else { call.respond(.tooManyRequests) }
+        if isQueued { startNext(of: network) } else { call.respond(.tooManyRequests) }
     }
 
-    /// Starts a call. The next one follows when the server has created the response.
-    private func start(_ call: HTTPCall) {
+    /// Starts a waiting call, if permitted. The next one follows when the server has created the response.
+    private func startNext(of network: UInt64) {
+        let next = state.withLock { state -> HTTPCall? in
+            guard state.lines[network]?.activeCount != maxActiveCount,
+                let call = state.lines[network]?.waiting.popFirst()
+            else { return nil }
+            state.lines[network]?.activeCount += 1
+            return call
+        }
+        guard let call = next else { return }
         handle(
             HTTPCall(call.request, hasVerifiedClient: call.hasVerifiedClient) { [self] make in
                 call.respond { [self] in
-                    defer {
-                        state.withLock { $0.activeCount -= 1 }
-                        startNext()
-                    }
+                    defer { endCall(of: network) }
                     return make()
                 }
             })
     }
 
-    private func startNext() {
-        let next = state.withLock { state -> HTTPCall? in
-            guard state.activeCount < maxActiveCount, let call = state.waiting.popFirst() else { return nil }
-            state.activeCount += 1
-            return call
+    private func endCall(of network: UInt64) {
+        state.withLock { state in
+            state.count -= 1
+            state.lines[network]?.activeCount -= 1
+            if state.lines[network]?.count == 0 { state.lines[network] = nil }
         }
-        if let next { start(next) }
+        startNext(of: network)
     }
 }
 

@@ -44,7 +44,7 @@ extension HTTPServerSettings {
     /// The limits of a server for probes and metrics, whose requests have no bodies.
     static var probes: HTTPServerSettings {
         var settings = HTTPServerSettings()
-        // A probe waits for a turn of each connection.
+        // A probe can wait for a turn of each connection from its address.
         settings.maxConnectionCount = 1024
         settings.inputChunkByteCount = 1024
         settings.maxHeaderByteCount = 16 << 10
@@ -67,10 +67,10 @@ extension HTTPPort {
         let readCount = max(1, settings.maxConnectionCount / 3)
         let scrapes = HTTPCallQueue(maxCount: scrapeCount) { mailbox.put(.monitoring($0)) }
         let reads = HTTPCallQueue(maxCount: readCount, maxActiveCount: readCount) { mailbox.put(.monitoring($0)) }
-        return HTTPPort(routes, access: access) { call in
+        return HTTPPort(routes, access: access) { call, network in
             switch routes.match(call.request) {
-            case .route(.metrics): scrapes.append(call)
-            case .route(let route) where route.needsQuorum(call.request.query): reads.append(call)
+            case .route(.metrics): scrapes.append(call, from: network)
+            case .route(let route) where route.needsQuorum(call.request.query): reads.append(call, from: network)
             default: mailbox.put(.monitoring(call))
             }
         }
