@@ -12,6 +12,7 @@ import pytest
 from support.attacks import ATTACKS, FRAME_SIZE, START
 from support.checks import check, note
 from support.http2 import ACK, DATA, END_HEADERS, HEADERS, REQUEST, SETTINGS, frame, headers, message
+from support.http2_client import HTTP2Client
 from support.servers import SERVER, Server, wait_until
 from support.under_attack import CASES, Files, create_files, under_attack
 
@@ -31,6 +32,24 @@ def test_attack(title: str, files: Files) -> None:
     note(f"{title}: {outcome.memory >> 20} MB; {outcome.summary}")
     check(f"{title}: all requests of another client succeed", outcome.is_available, outcome.summary)
     check(f"{title}: at most {limit} MB", outcome.memory >> 20 <= limit, f"{outcome.memory >> 20} MB: {outcome.regions}")
+
+
+def test_expensive_turns_leave_time_for_a_proxy() -> None:
+    """The compressed messages take seconds, but fewer turns than the proxy's calls."""
+    packed = message(gzip.compress(b"\x78\x00" * 500_000), flag=1)  # unknown fields
+    with Server() as server, contextlib.ExitStack() as stack:
+        proxy = [stack.enter_context(HTTP2Client(server.endpoint)) for _ in range(300)]
+        assert all(client.ping() for client in proxy)
+        hostile = stack.enter_context(HTTP2Client(server.endpoint, source="127.0.0.2"))
+        block = headers({**hostile.grpc_fields("KV/Range"), "grpc-encoding": "gzip"})
+        start = server.cpu_seconds()
+        expensive = [hostile.open(block, packed, ends=True) for _ in range(400)]
+        streams = [client.start_call("KV/Range", ends=True, key=b"k") for client in proxy]
+        codes = {client.finish(stream).grpc_status[0] for client, stream in zip(proxy, streams)}
+        seconds = server.cpu_seconds() - start
+        assert hostile.wait(lambda: all(stream.is_closed for stream in expensive)), hostile
+        share = seconds / (server.cpu_seconds() - start)
+        check("300 calls end before half of the work for another address's expensive ones", codes == {0} and share < 0.5, (codes, share))
 
 
 def test_expensive_messages_delay_only_their_connection() -> None:

@@ -162,6 +162,26 @@ def test_addresses_take_turns() -> None:
         check("100 requests end before 100 on one of 900 busy connections", statuses == [200] * 100 and count < 100, count)
 
 
+def test_expensive_turns_leave_time_for_a_proxy() -> None:
+    """The pings take seconds, but fewer turns than the proxy's requests."""
+    with http_port() as (server, endpoint), contextlib.ExitStack() as stack:
+        proxy = [stack.enter_context(HTTPClient(endpoint, PATIENCE)).connection for _ in range(500)]
+        for connection in proxy:
+            connection.connect()
+        hostile = stack.enter_context(socket.create_connection(endpoint.split(":"), PATIENCE, ("127.0.0.2", 0)))
+        hostile.sendall(b"GET /v3/watch HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: a\r\n\r\n")
+        assert b" 101 " in hostile.recv(4096)
+        start = server.cpu_seconds()
+        hostile.sendall(b"\x89\x80\0\0\0\0" * 300_000 + b"\x89\x81\0\0\0\0!")
+        for connection in proxy:
+            connection.request("GET", "/version")
+        statuses = {connection.getresponse().status for connection in proxy}
+        seconds = server.cpu_seconds() - start
+        assert any(chunk.endswith(b"!") for chunk in iter(lambda: hostile.recv(1 << 20), b""))
+        share = seconds / (server.cpu_seconds() - start)
+        check("500 requests end before half of the work for another address's pings", statuses == {200} and share < 0.5, share)
+
+
 def test_bodies_on_the_peer_port() -> None:
     with PlainServer(WITH_LITTLE_MEMORY) as server, contextlib.ExitStack() as stack:
         with server.client() as client:

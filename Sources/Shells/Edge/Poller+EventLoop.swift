@@ -33,3 +33,33 @@ extension Poller: EventLoop {
         queue.async { callback(EventLoopError.unsupportedOperation) }
     }
 }
+
+/// A poller as the event loop of one network (`NetworkTurns`).
+final class NetworkLoop: EventLoop {
+    private let turns: NetworkTurns
+    private let network: UInt64
+
+    init(turns: NetworkTurns, network: UInt64) {
+        self.turns = turns
+        self.network = network
+    }
+
+    var inEventLoop: Bool { turns.poller.inEventLoop }
+
+    var now: NIODeadline { turns.poller.now }
+
+    func execute(_ task: @escaping @Sendable () -> Void) { turns.append(task, from: network) }
+
+    func scheduleTask<Value>(deadline: NIODeadline, _ task: @escaping @Sendable () throws -> Value) -> Scheduled<Value>
+    {
+        turns.poller.scheduleTask(deadline: deadline, task)
+    }
+
+    func scheduleTask<Value>(in delay: TimeAmount, _ task: @escaping @Sendable () throws -> Value) -> Scheduled<Value> {
+        turns.poller.scheduleTask(in: delay, task)
+    }
+
+    func shutdownGracefully(queue: DispatchQueue, _ callback: @escaping @Sendable ((any Error)?) -> Void) {
+        turns.poller.shutdownGracefully(queue: queue, callback)
+    }
+}

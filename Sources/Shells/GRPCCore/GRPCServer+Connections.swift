@@ -51,21 +51,35 @@ extension GRPCServer {
 
     /// Serves waiting connections until the poll's time limit. Returns the number of completions.
     func serveConnections<Handler: CallHandler>(_ handler: Handler) -> Int {
-        var completions = deliverEarlyMessages(handler) + deliverRequests(handler)
+        var completions = deliverEarlyMessages(handler)
+        // These requests are left from the latest turn.
+        if events.hasRequests { chargingTime { completions += deliverRequests(handler) } }
         for _ in 0..<turns.count {
             guard permitsInput, let connection = turns.next() else { break }
             connection.isQueued = false
-            connection.earlyNanoseconds = 0
-            if !connection.isFinished { connection.takeTurn() }
-            // Otherwise new streams could arrive faster than the streams of closed connections are released.
-            if requestByteCount + closedByteCount > settings.maxRequestByteCount { closedConnections.first?.takeTurn() }
-            completions += deliverRequests(handler)
-            sendResponses()
-            completions += deliverMessages(of: connection, handler)
+            turns.charge(nanoseconds: exchange(&connection.earlyNanoseconds, with: 0))
+            chargingTime { completions += takeTurn(of: connection, handler) }
             if requestByteCount > settings.maxRequestByteCount { limitMemory() }
             if isTurnOver || completions >= settings.maxEventCount { break }
         }
         return completions
+    }
+
+    /// Counts the time of some work towards the latest turn.
+    private func chargingTime(_ work: () -> Void) {
+        let start = martlet_monotonic_now()
+        work()
+        turns.charge(nanoseconds: martlet_monotonic_now() - start)
+    }
+
+    /// Returns the number of completions.
+    private func takeTurn<Handler: CallHandler>(of connection: ClientConnection, _ handler: Handler) -> Int {
+        if !connection.isFinished { connection.takeTurn() }
+        // Otherwise new streams could arrive faster than the streams of closed connections are released.
+        if requestByteCount + closedByteCount > settings.maxRequestByteCount { closedConnections.first?.takeTurn() }
+        let count = deliverRequests(handler)
+        sendResponses()
+        return count + deliverMessages(of: connection, handler)
     }
 
     /// Handles stream messages between a connection's turns. Returns the number of messages.

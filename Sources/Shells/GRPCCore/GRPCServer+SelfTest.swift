@@ -46,7 +46,7 @@ extension GRPCServer {
                 unsafe response += poller.readBuffer[..<count]
             }
         }
-        turns = RoundRobinQueue()
+        turns.removeAll()
         let hasOneHead = response.ranges(of: Bytes(text: "application/grpc")).count == 1
         return hasFoundConnection && hasResponse && hasOneHead && connections.isEmpty
     }

@@ -73,8 +73,7 @@ extension GRPCServer {
             slots[slot].phase = .ended
             if slots[slot].pendingCompletions == 0 { free(slot: slot) }
         }
-        var waiting = turns
-        while let connection = waiting.next() {
+        while let connection = turns.next() {
             while let read = connection.reads.popFirst() { discard(read.tag, succeeded: read.succeeded) }
         }
         while true {
@@ -85,7 +84,7 @@ extension GRPCServer {
             if hasShutDown, connections.isEmpty, slots.allSatisfy({ $0.phase == .free }) { break }
             if events.isEmpty { poller.poll(timeoutNanoseconds: Self.closingPollNanoseconds) }
         }
-        turns = RoundRobinQueue()
+        turns.removeAll()
         earlyConnections.removeAll()
         entry.destroy()
         unsafe grpc_server_destroy(server)

@@ -110,8 +110,8 @@ package final class GRPCServer: CallTransport {
     /// The connections by number, until the core has ended their calls.
     var connections: [UInt64: ClientConnection] = [:]
     var lastConnectionNumber: UInt64 = 0
-    /// The connections that wait for their turn. A client gains no turns by opening more connections.
-    var turns = RoundRobinQueue<ClientConnection>()
+    /// The connections that wait for their turn.
+    let turns = FairTimeQueue<ClientConnection>()
     /// The connections whose messages are handled before their turn.
     var earlyConnections = Deque<ClientConnection>()
     /// The closed connections with streams to reset. Only the first connection is certain to have streams left.

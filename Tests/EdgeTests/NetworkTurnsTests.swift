@@ -3,8 +3,6 @@ import NIOCore
 import Synchronization
 import Testing
 
-@testable import HTTP
-
 @Suite struct NetworkTurnsTests {
     private final class Order: Sendable {
         let names = Mutex<[String]>([])
@@ -12,14 +10,13 @@ import Testing
         func task(_ name: String) -> @Sendable () -> Void { { self.names.withLock { $0.append(name) } } }
     }
 
-    @Test func networksAndThePollerTakeTurns() throws {
+    @Test func otherWorkOfThePollerWaitsForOneTask() throws {
         let (poller, order) = (try Poller(), Order())
         let turns = NetworkTurns(on: poller)
         for name in ["a1", "a2", "a3"] { turns.eventLoop(for: 1).execute(order.task(name)) }
-        turns.eventLoop(for: 2).execute(order.task("b"))
         poller.execute(order.task("poller"))
         poller.close()
-        #expect(order.names.withLock { $0 } == ["a1", "poller", "b", "a2", "a3"])
+        #expect(order.names.withLock { $0 } == ["a1", "poller", "a2", "a3"])
     }
 
     @Test func anActionFollowsTheEarlierTasksOfAllNetworks() throws {
@@ -32,6 +29,7 @@ import Testing
         turns.eventLoop(for: 2).execute(order.task("b"))
         turns.afterEarlierTasks(order.task("action"))
         poller.close()
-        #expect(order.names.withLock { $0 } == ["a1", "b", "a2", "action", "later"])
+        let names = order.names.withLock { $0 }
+        #expect(Set(names.prefix(3)) == ["a1", "a2", "b"] && names.dropFirst(3) == ["action", "later"])
     }
 }

@@ -1,0 +1,51 @@
+package import NIOCore
+internal import Primitives
+internal import Synchronization
+
+/// The tasks of a server's connections, which run on a poller. The networks of the clients share its time
+/// (`FairTimeQueue`).
+///
+/// A request needs several tasks. In a single queue, each would wait for a task of every busy connection, and so would
+/// the poller's other work, such as Raft messages.
+package final class NetworkTurns: Sendable {
+    package typealias Task = @Sendable () -> Void
+
+    package let poller: Poller
+    /// The poller has one turn in its queue if there are tasks.
+    private let state = Mutex((tasks: FairTimeQueue<Task>(), isTurnQueued: false))
+
+    package init(on poller: Poller) { self.poller = poller }
+
+    /// Returns an event loop for a connection.
+    ///
+    /// - Parameter network: The client's `ConnectionOrigin.network`.
+    package func eventLoop(for network: UInt64) -> any EventLoop { NetworkLoop(turns: self, network: network) }
+
+    /// Runs an action on the poller, after all earlier tasks.
+    package func afterEarlierTasks(_ action: @escaping Task) {
+        poller.enqueue { [self] in
+            let earlier = state.withLock { state in (0..<state.tasks.count).compactMap { _ in state.tasks.next() } }
+            for task in earlier { task() }
+            action()
+        }
+    }
+
+    func append(_ task: @escaping Task, from network: UInt64) {
+        let isTurnQueued = state.withLock { state in
+            state.tasks.append(task, from: network)
+            return exchange(&state.isTurnQueued, with: true)
+        }
+        if !isTurnQueued { poller.enqueue(task: takeTurn) }
+    }
+
+    private func takeTurn() {
+        let start = Poller.time()
+        state.withLock { $0.tasks.next() }?()
+        let hasTasks = state.withLock { state in
+            state.tasks.charge(nanoseconds: Poller.time() - start)
+            state.isTurnQueued = !state.tasks.isEmpty
+            return state.isTurnQueued
+        }
+        if hasTasks { poller.enqueue(task: takeTurn) }
+    }
+}
