@@ -39,6 +39,18 @@ import Testing
         #expect(shares([proxy] + repeatElement(Client(connectionCount: 1, microseconds: 100), count: 500))[0] > 0.24)
     }
 
+    @Test func aPauseOfTheProcessIsSoonForgotten() {
+        let queue = FairTimeQueue<String>()
+        for _ in 0..<1000 { queue.append("flood", from: 1) }
+        queue.append("probe", from: 2)
+        // The second turn is the first of a round.
+        for nanoseconds: UInt64 in [1, 3_600_000_000_000] + repeatElement(10_000_000, count: 50) {
+            #expect(queue.next() == "flood")
+            queue.charge(nanoseconds: nanoseconds)
+        }
+        #expect(queue.next() == "probe")
+    }
+
     @Test(arguments: [1, 3, 200]) func eachNetworkKeepsItsOrder(networkCount: UInt64) throws {
         var entropy = SeededEntropy(seed: networkCount)
         let queue = FairTimeQueue<(network: UInt64, number: Int)>()

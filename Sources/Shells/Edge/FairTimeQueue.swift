@@ -24,6 +24,8 @@ package final class FairTimeQueue<Element> {
 
     /// The time in nanoseconds that each network receives in a round.
     @inlinable static var quantum: Int { 100_000 }
+    /// A longer time in nanoseconds is a pause of the process, which must not decide the later turns.
+    @inlinable static var maxCharge: UInt64 { 500_000_000 }
 
     @usableFromInline var lines: [UInt64: Line] = [:]
     /// The lines in the order of their turns. An empty line stays until it has no debt.
@@ -64,8 +66,9 @@ package final class FairTimeQueue<Element> {
 
     /// Adds to the time that the latest element has used.
     @inlinable package func charge(nanoseconds: UInt64) {
-        balance += payer == nil ? Int(nanoseconds) : -Int(nanoseconds)
-        payer?.debt += Int(nanoseconds)
+        let time = Int(min(nanoseconds, Self.maxCharge))
+        balance += payer == nil ? time : -time
+        payer?.debt += time
     }
 
     package func removeAll() {
