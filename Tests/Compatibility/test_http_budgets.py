@@ -71,6 +71,18 @@ def test_requests_for_metrics_leave_slots_for_probes() -> None:
         check("of 40 requests for the metrics, not all wait in the 48 slots", set(statuses) == {200, 503}, statuses)
 
 
+def test_probes_overtake_the_scrapes_of_many_addresses() -> None:
+    with PlainServer() as server, contextlib.ExitStack() as stack, HTTPClient(server.ports["metrics"], PATIENCE) as probe:
+        scrapers = [stack.enter_context(HTTP2Client(server.ports["metrics"], source=f"127.0.1.{number + 1}")) for number in range(120)]
+        assert all(scraper.ping() for scraper in scrapers)
+        start = server.cpu_seconds()
+        streams = [scraper.open(headers({":method": "HEAD", ":path": "/metrics", "accept-encoding": "gzip"}), ends=True) for scraper in scrapers]
+        status, seconds = probe.request("GET", "/livez")[0], server.cpu_seconds() - start
+        assert {scraper.finish(stream).status for scraper, stream in zip(scrapers, streams)} == {200}
+        share = seconds / (server.cpu_seconds() - start)
+        check("a probe ends before half of the work for 120 scrapes", status == 200 and share < 0.5, share)
+
+
 def test_long_header_fields_take_turns() -> None:
     """Each request has 4 references to a value of 3,900 bytes, so that 30 kB of input contain 14 MB."""
     block = headers({":method": "GET", ":path": "/livez"})

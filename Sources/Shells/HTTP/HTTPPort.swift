@@ -1,8 +1,6 @@
-internal import DequeModule
 package import HTTPMessages
 package import NIOCore
 internal import NIOHTTP1
-internal import Synchronization
 
 /// The requests that a server handles on some of its connections, and how.
 package struct HTTPPort: Sendable {
@@ -141,72 +139,6 @@ package final class HTTPResponseStream {
     package func flush() { channel.flush() }
 
     package func close() { channel.close(promise: nil) }
-}
-
-/// Passes a limited number of calls to a handler at a time, so that a flood of expensive or slow requests cannot delay
-/// or exclude the other work of the handler and of the server.
-///
-/// Networks do not wait for each other, because a call ends in a turn of its network. A network may add a call while it
-/// has fewer calls than there are free places (dynamic threshold; Choudhury and Hahne, 1998).
-package final class HTTPCallQueue: Sendable {
-    private struct Line {
-        var activeCount = 0
-        var waiting = Deque<HTTPCall>()
-
-        var count: Int { activeCount + waiting.count }
-    }
-
-    private let maxCount: Int
-    private let maxActiveCount: Int
-    private let handle: @Sendable (HTTPCall) -> Void
-    private let state = Mutex((count: 0, lines: [UInt64: Line]()))
-
-    /// - Parameters:
-    ///   - maxCount: Maximum number of calls that wait or are in progress. Further ones receive the status 503.
-    ///   - maxActiveCount: Maximum number of a network's calls in progress.
-    package init(maxCount: Int, maxActiveCount: Int = 1, handle: @escaping @Sendable (HTTPCall) -> Void) {
-        self.maxCount = maxCount
-        self.maxActiveCount = maxActiveCount
-        self.handle = handle
-    }
-
-    package func append(_ call: HTTPCall, from network: UInt64) {
-        let isQueued = state.withLock { state in
-            guard state.lines[network]?.count ?? 0 < maxCount - state.count else { return false }
-            state.lines[network, default: Line()].waiting.append(call)
-            state.count += 1
-            return true
-        }
-        if isQueued { startNext(of: network) } else { call.respond(.tooManyRequests) }
-    }
-
-    /// Starts a waiting call, if permitted. The next one follows when the server has created the response.
-    private func startNext(of network: UInt64) {
-        let next = state.withLock { state -> HTTPCall? in
-            guard state.lines[network]?.activeCount != maxActiveCount,
-                let call = state.lines[network]?.waiting.popFirst()
-            else { return nil }
-            state.lines[network]?.activeCount += 1
-            return call
-        }
-        guard let call = next else { return }
-        handle(
-            HTTPCall(call.request, hasVerifiedClient: call.hasVerifiedClient) { [self] make in
-                call.respond { [self] in
-                    defer { endCall(of: network) }
-                    return make()
-                }
-            })
-    }
-
-    private func endCall(of network: UInt64) {
-        state.withLock { state in
-            state.count -= 1
-            state.lines[network]?.activeCount -= 1
-            if state.lines[network]?.count == 0 { state.lines[network] = nil }
-        }
-        startNext(of: network)
-    }
 }
 
 extension HTTPResponse {

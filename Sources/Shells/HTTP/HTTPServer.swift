@@ -51,7 +51,7 @@ package struct HTTPServerSettings: Sendable {
 /// which decides how to handle the requests. The server never blocks its thread.
 package final class HTTPServer: Sendable {
     private let settings: HTTPServerSettings
-    private let turns: NetworkTurns
+    let turns: NetworkTurns
     private let table: HTTPConnectionTable
 
     package init(settings: HTTPServerSettings = HTTPServerSettings(), on poller: Poller) {

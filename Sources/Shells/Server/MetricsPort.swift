@@ -20,7 +20,7 @@ struct MetricsPort {
         let settings = HTTPServerSettings.probes.limited(by: budget)
         http = HTTPServer(settings: settings, on: acceptor.poller)
         // As in etcd, host names and origins are not checked.
-        let probes = http.sink(.monitoring(MonitoringRoutes.probes, settings: settings, mailbox: mailbox))
+        let probes = http.sink(.monitoring(MonitoringRoutes.probes, of: http, settings: settings, mailbox: mailbox))
         do {
             _ = try acceptor.listen(
                 on: configuration.metricsListenURLs, PortServices(http: probes), tls: tls)
@@ -59,14 +59,17 @@ extension HTTPPort {
 
     /// Returns a port whose requests the loop's `MonitoringAPI` handles. Probes overtake the requests for the metrics.
     static func monitoring(
-        _ routes: HTTPRouteTable<MonitoringRoute>, access: HTTPAccess? = nil, settings: HTTPServerSettings,
+        _ routes: HTTPRouteTable<MonitoringRoute>, of server: HTTPServer, access: HTTPAccess? = nil,
+        settings: HTTPServerSettings,
         mailbox: LoopMailbox
     ) -> HTTPPort {
         // Both kinds leave slots for `/livez`, even if their clients have disconnected.
         let scrapeCount = min(maxScrapeCount, max(1, settings.maxConnectionCount / 6))
         let readCount = max(1, settings.maxConnectionCount / 3)
-        let scrapes = HTTPCallQueue(maxCount: scrapeCount) { mailbox.put(.monitoring($0)) }
-        let reads = HTTPCallQueue(maxCount: readCount, maxActiveCount: readCount) { mailbox.put(.monitoring($0)) }
+        let scrapes = HTTPCallQueue(for: server, maxCount: scrapeCount) { mailbox.put(.monitoring($0)) }
+        let reads = HTTPCallQueue(for: server, maxCount: readCount, maxActiveCount: readCount) {
+            mailbox.put(.monitoring($0))
+        }
         return HTTPPort(routes, access: access) { call, network in
             switch routes.match(call.request) {
             case .route(.metrics): scrapes.append(call, from: network)

@@ -155,7 +155,7 @@ extension Server {
                 "rejecting HTTP request to prevent DNS rebinding attacks", metadata: ["host": "\(name)"])
         }
         let monitoring = HTTPPort.monitoring(
-            MonitoringRoutes.all, access: access, settings: configuration.clientHTTP, mailbox: mailbox)
+            MonitoringRoutes.all, of: http, access: access, settings: configuration.clientHTTP, mailbox: mailbox)
         let conversions = ConversionQueue(maxByteCount: configuration.clientHTTP.maxBufferedByteCount) {
             RealClock().monotonicNanoseconds()
         }
