@@ -2,6 +2,7 @@
 import contextlib
 import itertools
 import os
+import signal
 import socket
 import struct
 import time
@@ -71,16 +72,20 @@ def test_requests_for_metrics_leave_slots_for_probes() -> None:
         check("of 40 requests for the metrics, not all wait in the 48 slots", set(statuses) == {200, 503}, statuses)
 
 
-def test_probes_overtake_the_scrapes_of_many_addresses() -> None:
-    with PlainServer() as server, contextlib.ExitStack() as stack, HTTPClient(server.ports["metrics"], PATIENCE) as probe:
-        scrapers = [stack.enter_context(HTTP2Client(server.ports["metrics"], source=f"127.0.1.{number + 1}")) for number in range(120)]
-        assert all(scraper.ping() for scraper in scrapers)
+def test_waiting_scrapes_share_a_response() -> None:
+    """A probe or another scrape would otherwise wait for all of them."""
+    block = headers({":method": "GET", ":path": "/metrics", "accept-encoding": "gzip"})
+    with PlainServer() as server, contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(HTTP2Client(server.ports["metrics"], source=f"127.0.1.{number + 1}")) for number in range(120)]
         start = server.cpu_seconds()
-        streams = [scraper.open(headers({":method": "HEAD", ":path": "/metrics", "accept-encoding": "gzip"}), ends=True) for scraper in scrapers]
-        status, seconds = probe.request("GET", "/livez")[0], server.cpu_seconds() - start
-        assert {scraper.finish(stream).status for scraper, stream in zip(scrapers, streams)} == {200}
-        share = seconds / (server.cpu_seconds() - start)
-        check("a probe ends before half of the work for 120 scrapes", status == 200 and share < 0.5, share)
+        assert {client.finish(client.open(block, ends=True)).status for client in clients} == {200}
+        middle = server.cpu_seconds()
+        server.process.send_signal(signal.SIGSTOP)
+        streams = [client.open(block, ends=True) for client in clients]
+        server.process.send_signal(signal.SIGCONT)
+        statuses = {client.finish(stream).status for client, stream in zip(clients, streams)}
+        share = (server.cpu_seconds() - middle) / (middle - start)
+        check("120 scrapes at once need less than half the work of 120 in a row", statuses == {200} and share < 0.5, (statuses, share))
 
 
 def test_long_header_fields_take_turns() -> None:

@@ -80,8 +80,7 @@ package final class HTTPServer: Sendable {
             eventLoop.execute {
                 let channel = ConnectionChannel(
                     connection, on: server.turns.poller, eventLoop: eventLoop,
-                    maxUnsentByteCount: server.settings.maxUnsentByteCount,
-                    allowsHalfClosure: true)
+                    maxUnsentByteCount: server.settings.maxUnsentByteCount, allowsHalfClosure: true)
                 // The channel closes itself after an error.
                 try? channel.activate {
                     try server.addHandlers(to: $0, speaking: speaking, from: connection.origin.network, port)

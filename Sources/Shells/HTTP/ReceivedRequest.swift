@@ -17,12 +17,22 @@ struct ReceivedRequest {
 
     /// Returns a response with a compressed body; nil unless both the response and this request permit it.
     func compressed(_ response: HTTPResponse) -> HTTPResponse? {
-        guard response.allowsCompression, Gzip.isAccepted(by: content.values(of: "Accept-Encoding")),
-            let body = Gzip.compress(response.body)
-        else { return nil }
-        var response = response
+        response.allowsCompression && content.acceptsGzip ? response.compressed : nil
+    }
+}
+
+extension HTTPRequest {
+    var acceptsGzip: Bool { Gzip.isAccepted(by: values(of: "Accept-Encoding")) }
+}
+
+extension HTTPResponse {
+    /// The response with a compressed body; nil if it does not permit that, or if zlib fails.
+    var compressed: HTTPResponse? {
+        guard allowsCompression, let body = Gzip.compress(body) else { return nil }
+        var response = self
         response.fields.insert(HTTPField("Content-Encoding", "gzip"), at: 0)
         response.body = body
+        response.allowsCompression = false
         return response
     }
 }

@@ -54,26 +54,23 @@ extension HTTPServerSettings {
 }
 
 extension HTTPPort {
-    /// Maximum number of waiting requests for the metrics, each of which takes a few milliseconds.
+    /// Maximum number of waiting requests for the metrics, each of which can hold a response of 150 kB.
     private static let maxScrapeCount = 128
 
     /// Returns a port whose requests the loop's `MonitoringAPI` handles. Probes overtake the requests for the metrics.
     static func monitoring(
         _ routes: HTTPRouteTable<MonitoringRoute>, of server: HTTPServer, access: HTTPAccess? = nil,
-        settings: HTTPServerSettings,
-        mailbox: LoopMailbox
+        settings: HTTPServerSettings, mailbox: LoopMailbox
     ) -> HTTPPort {
         // Both kinds leave slots for `/livez`, even if their clients have disconnected.
-        let scrapeCount = min(maxScrapeCount, max(1, settings.maxConnectionCount / 6))
-        let readCount = max(1, settings.maxConnectionCount / 3)
-        let scrapes = HTTPCallQueue(for: server, maxCount: scrapeCount) { mailbox.put(.monitoring($0)) }
-        let reads = HTTPCallQueue(for: server, maxCount: readCount, maxActiveCount: readCount) {
-            mailbox.put(.monitoring($0))
-        }
+        let scrapes = HTTPCallLimit(maxCount: min(maxScrapeCount, max(1, settings.maxConnectionCount / 6)))
+        let reads = HTTPCallLimit(maxCount: max(1, settings.maxConnectionCount / 3))
+        let metrics = HTTPCallBatcher(for: server) { mailbox.put(.monitoring($0)) }
         return HTTPPort(routes, access: access) { call, network in
             switch routes.match(call.request) {
-            case .route(.metrics): scrapes.append(call, from: network)
-            case .route(let route) where route.needsQuorum(call.request.query): reads.append(call, from: network)
+            case .route(.metrics): if let call = scrapes.admit(call, from: network) { metrics.append(call) }
+            case .route(let route) where route.needsQuorum(call.request.query):
+                if let call = reads.admit(call, from: network) { mailbox.put(.monitoring(call)) }
             default: mailbox.put(.monitoring(call))
             }
         }

@@ -1,0 +1,87 @@
+internal import Edge
+package import HTTPMessages
+internal import NIOCore
+internal import Primitives
+internal import Synchronization
+
+/// Limits the number of calls of one kind, so that a flood of slow requests leaves slots for other requests.
+///
+/// A call keeps its place until its connection has the response. A network may add a call while it has fewer calls than
+/// there are free places (dynamic threshold; Choudhury and Hahne, 1998).
+package final class HTTPCallLimit: Sendable {
+    private let maxCount: Int
+    /// The used places, and those of each network that has some.
+    private let used = Mutex((count: 0, counts: [UInt64: Int]()))
+
+    package init(maxCount: Int) { self.maxCount = maxCount }
+
+    /// Returns the call to handle. If there is no place, it responds with the status 503 and returns nil.
+    package func admit(_ call: HTTPCall, from network: UInt64) -> HTTPCall? {
+        let hasPlace = used.withLock { used in
+            guard used.counts[network, default: 0] < maxCount - used.count else { return false }
+            used.counts[network, default: 0] += 1
+            used.count += 1
+            return true
+        }
+        guard hasPlace else {
+            call.respond(.tooManyRequests)
+            return nil
+        }
+        return HTTPCall(call.request, hasVerifiedClient: call.hasVerifiedClient) { [self] make in
+            call.respond { [self] in
+                release(network)
+                return make()
+            }
+        }
+    }
+
+    private func release(_ network: UInt64) {
+        used.withLock { used in
+            used.count -= 1
+            used.counts[network, default: 0] -= 1
+            if used.counts[network] == 0 { used.counts[network] = nil }
+        }
+    }
+}
+
+/// Creates one expensive response at a time, for all calls that wait. A call therefore waits for at most two, however
+/// many others there are. The response must not depend on the request or its client.
+///
+/// No call receives a response that was begun before its arrival. The owner limits the number of calls.
+package final class HTTPCallBatcher: Sendable {
+    /// The network for the batcher's turns. The turn of a client's network can be seconds away.
+    private static let ownNetwork = UInt64.max
+
+    private let eventLoop: any EventLoop
+    private let handle: @Sendable (HTTPCall) -> Void
+    private let state = Mutex((waiting: [HTTPCall](), isBusy: false))
+
+    /// - Parameter handle: Receives one call for each batch.
+    package init(for server: HTTPServer, handle: @escaping @Sendable (HTTPCall) -> Void) {
+        eventLoop = server.turns.eventLoop(for: Self.ownNetwork)
+        self.handle = handle
+    }
+
+    package func append(_ call: HTTPCall) {
+        let isBusy = state.withLock { state in
+            state.waiting.append(call)
+            return exchange(&state.isBusy, with: true)
+        }
+        if !isBusy { startBatch() }
+    }
+
+    private func startBatch() {
+        let batch = state.withLock { state in
+            state.isBusy = !state.waiting.isEmpty
+            return exchange(&state.waiting, with: [])
+        }
+        guard let first = batch.first else { return }
+        handle(HTTPCall(first.request) { [self] make in eventLoop.execute { [self] in finish(batch, with: make()) } })
+    }
+
+    private func finish(_ batch: [HTTPCall], with response: HTTPResponse) {
+        lazy var compressed = response.compressed ?? response
+        for call in batch { call.respond(call.request.acceptsGzip ? compressed : response) }
+        startBatch()
+    }
+}
