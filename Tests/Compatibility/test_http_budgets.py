@@ -88,6 +88,17 @@ def test_waiting_scrapes_share_a_response() -> None:
         check("120 scrapes at once need less than half the work of 120 in a row", statuses == {200} and share < 0.5, (statuses, share))
 
 
+def test_long_lists_of_encodings() -> None:
+    with Server() as server, HTTPClient(server.endpoint, PATIENCE) as client:
+        def cpu_seconds(name: str) -> float:
+            start = server.cpu_seconds()
+            assert {client.request("GET", "/metrics", headers={name: "a," * 30_000 + "gzip"})[0] for _ in range(40)} == {200}
+            return server.cpu_seconds() - start
+
+        ratio = cpu_seconds("Accept-Encoding") / cpu_seconds("Other")
+        check("a long list of encodings needs less than twice the work of another field", ratio < 2, ratio)
+
+
 def test_long_header_fields_take_turns() -> None:
     """Each request has 4 references to a value of 3,900 bytes, so that 30 kB of input contain 14 MB."""
     block = headers({":method": "GET", ":path": "/livez"})

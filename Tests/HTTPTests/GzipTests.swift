@@ -22,6 +22,7 @@ import Testing
             ([], false), (["gzip"], true), (["deflate, gzip;q=1.0, *;q=0.5"], true), (["GZIP"], true),
             (["deflate", "br, gzip"], true), (["gzip;q=0"], false), (["gzip; q=0.000"], false), (["gzip;q=0.5"], true),
             (["x-gzip"], false), (["identity"], false), ([""], false), ([",;,"], false),
+            ([String(repeating: "a,", count: 126) + "gzip"], true), (Array(repeating: "gzip", count: 52), false),
         ] as [([String], Bool)])
     func acceptance(_ values: [String], _ isAccepted: Bool) {
         #expect(Gzip.isAccepted(by: values) == isAccepted)

@@ -49,12 +49,14 @@ package final class HTTPCallLimit: Sendable {
 ///
 /// No call receives a response that was begun before its arrival. The owner limits the number of calls.
 package final class HTTPCallBatcher: Sendable {
+    private typealias Waiter = (call: HTTPCall, acceptsGzip: Bool)
+
     /// The network for the batcher's turns. The turn of a client's network can be seconds away.
     private static let ownNetwork = UInt64.max
 
     private let eventLoop: any EventLoop
     private let handle: @Sendable (HTTPCall) -> Void
-    private let state = Mutex((waiting: [HTTPCall](), isBusy: false))
+    private let state = Mutex((waiting: [Waiter](), isBusy: false))
 
     /// - Parameter handle: Receives one call for each batch.
     package init(for server: HTTPServer, handle: @escaping @Sendable (HTTPCall) -> Void) {
@@ -63,8 +65,10 @@ package final class HTTPCallBatcher: Sendable {
     }
 
     package func append(_ call: HTTPCall) {
+        // Work that depends on a request belongs to the turn of its client.
+        let waiter = (call, call.request.acceptsGzip)
         let isBusy = state.withLock { state in
-            state.waiting.append(call)
+            state.waiting.append(waiter)
             return exchange(&state.isBusy, with: true)
         }
         if !isBusy { startBatch() }
@@ -75,13 +79,13 @@ package final class HTTPCallBatcher: Sendable {
             state.isBusy = !state.waiting.isEmpty
             return exchange(&state.waiting, with: [])
         }
-        guard let first = batch.first else { return }
+        guard let first = batch.first?.call else { return }
         handle(HTTPCall(first.request) { [self] make in eventLoop.execute { [self] in finish(batch, with: make()) } })
     }
 
-    private func finish(_ batch: [HTTPCall], with response: HTTPResponse) {
+    private func finish(_ batch: [Waiter], with response: HTTPResponse) {
         lazy var compressed = response.compressed ?? response
-        for call in batch { call.respond(call.request.acceptsGzip ? compressed : response) }
+        for (call, acceptsGzip) in batch { call.respond(acceptsGzip ? compressed : response) }
         startBatch()
     }
 }

@@ -120,6 +120,9 @@ extension HTTPResponseHead {
 
 /// Gzip compression of responses and log files.
 package enum Gzip {
+    /// Length in bytes above which a list of codings is ignored, because its characters are slow to parse.
+    private static let maxListByteCount = 256
+
     /// Compresses data at zlib's fastest level. Returns nil if zlib fails.
     package static func compress(_ data: Bytes) -> Bytes? {
         var length = -1
@@ -134,7 +137,9 @@ package enum Gzip {
 
     /// Whether a client with these values of `Accept-Encoding` accepts gzip (RFC 9110, section 12.5.3).
     static func isAccepted(by values: [String]) -> Bool {
-        values.joined(separator: ",").split(separator: ",").contains { coding in
+        let list = values.joined(separator: ",")
+        guard list.utf8.count <= maxListByteCount else { return false }
+        return list.split(separator: ",").contains { coding in
             let parts = coding.lowercased().split(separator: ";").map { $0.filter { $0 != " " && $0 != "\t" } }
             guard parts.first == "gzip" else { return false }
             // A weight of 0 means that the coding is not acceptable.
