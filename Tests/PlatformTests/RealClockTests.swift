@@ -13,11 +13,14 @@ import Testing
     }
 
     @Test func theWallClockMatchesTheSystem() {
-        let before = Int64(time(nil))
-        let now = RealClock().unixNanoseconds()
-        let after = Int64(time(nil))
-        // The clock of time(2) can be behind by one tick.
-        #expect((before * 1_000_000_000 - 1_000_000_000...(after + 1) * 1_000_000_000).contains(now))
+        // time(2) can be behind by one tick, and then misses the start of a second.
+        func microseconds() -> Int64 {
+            var time = timeval()
+            gettimeofday(&time, nil)
+            return Int64(time.tv_sec) * 1_000_000 + Int64(time.tv_usec)
+        }
+        let (before, now, after) = (microseconds(), RealClock().unixNanoseconds() / 1000, microseconds())
+        #expect(before <= now && now <= after)
     }
 
     @Test func entropyIsNotRepeated() {
