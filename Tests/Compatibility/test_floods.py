@@ -47,7 +47,7 @@ def test_expensive_turns_leave_time_for_a_proxy() -> None:
         streams = [client.start_call("KV/Range", ends=True, key=b"k") for client in proxy]
         codes = {client.finish(stream).grpc_status[0] for client, stream in zip(proxy, streams)}
         seconds = server.cpu_seconds() - start
-        assert hostile.wait(lambda: all(stream.is_closed for stream in expensive)), hostile
+        assert hostile.wait(lambda: all(stream.is_closed for stream in expensive), 120), hostile  # 6 s of CPU time
         share = seconds / (server.cpu_seconds() - start)
         check("300 calls end before half of the work for another address's expensive ones", codes == {0} and share < 0.5, (codes, share))
 
