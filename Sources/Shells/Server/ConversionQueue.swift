@@ -54,7 +54,8 @@ package final class ConversionQueue: Sendable {
 
     /// Adds the job for a text with a length in bytes and a `JSONGateway.conversionCost`.
     package func add(_ job: Job, byteCount: Int, cost: Int, host: String) {
-        // Each range of costs (a factor of eight) has its own turns, because the clients of a proxy share an address.
+        // The clients of a proxy share an address, so cheap and expensive texts need separate turns. The costs in one
+        // class differ by less than a factor of eight.
         let client = "\(host) \(cost.leadingZeroBitCount / 3)"
         let (rejected, needsThread) = state.withLock { state in
             let rejected = state.waiting.add(

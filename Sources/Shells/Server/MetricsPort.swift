@@ -54,7 +54,7 @@ extension HTTPServerSettings {
 }
 
 extension HTTPPort {
-    /// Maximum number of waiting requests for the metrics, each of which can hold a response of 150 kB.
+    /// Maximum number of waiting scrapes. A scrape can hold a response of 150 kB.
     private static let maxScrapeCount = 128
 
     /// Returns a port whose requests the loop's `MonitoringAPI` handles. Probes overtake the requests for the metrics.
