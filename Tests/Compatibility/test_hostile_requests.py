@@ -37,6 +37,21 @@ def test_combining_marks(server):
                 check(f"{name} is ignored", response.status == 200, response.read()[:200])
 
 
+def test_regional_indicators():
+    """A search from the end of such a text once took seconds. Other symbols of the same length are the measure."""
+    with Server(flags=["--host-whitelist", "localhost"]) as server:
+        def cpu_seconds(symbol: str) -> float:
+            start = server.cpu_seconds()
+            for _ in range(20):
+                with socket.create_connection(server.endpoint.split(":"), 60) as connection:
+                    connection.sendall(f"GET /version HTTP/1.1\r\nHost: [{symbol * 12_000}\r\n\r\n".encode())
+                    assert connection.makefile("rb").readline().startswith(b"HTTP/1.1 421")
+            return server.cpu_seconds() - start
+
+        indicators, faces = cpu_seconds("\U0001F1E6"), cpu_seconds("\U0001F600")
+    check("a host of regional indicators costs about as much as others", indicators < 8 * faces, (indicators, faces))
+
+
 def test_request_after_an_upgrade(server):
     upgrade = "GET /v3/watch HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n"
     for field, expected in (("", b"HTTP/1.1 501"), ("Connection: upgrade\r\n", b"")):

@@ -33,9 +33,10 @@ import Testing
         }
     }
 
-    @Test func longSequencesOfCombiningMarksAreInterrupted() throws {
+    @Test(arguments: [("\u{301}", "%cc%81"), ("\u{1F1E6}", "%f0%9f%87%a6")])
+    func longSequencesOfMarksAndRegionalIndicatorsAreInterrupted(scalar: String, escape: String) throws {
         try withServer { server in
-            let (marks, escaped) = (String(repeating: "\u{301}", count: 40), String(repeating: "%cc%81", count: 40))
+            let (marks, escaped) = (String(repeating: scalar, count: 40), String(repeating: escape, count: 40))
             let client = server.client()
             client.write("GET /health?q=\(escaped) HTTP/1.1\r\nHost: x\r\nA: \(marks)\r\n\r\n")
             try #require(server.waitForRequests())

@@ -1,17 +1,18 @@
 extension String {
     /// Maximum number of consecutive combining marks in the Stream-Safe Text Format.
     private static let maxMarkCount = 30
+    private static let regionalIndicators: ClosedRange<UInt32> = 0x1F1E6...0x1F1FF
 
     /// The text with a combining grapheme joiner after every 30 consecutive combining marks (Unicode UAX #15, section
-    /// 13). No text of a natural language changes.
+    /// 13) or regional indicators. No text of a natural language changes.
     ///
-    /// Required for text from outside. Swift normalizes strings to compare or hash them, which takes quadratic time in
-    /// the length of such a sequence: seconds for 40 kB.
+    /// Required for text from outside. Swift sorts the marks to compare or hash a string. For each step backwards, it
+    /// counts the preceding indicators, because two of them form a flag. Both take quadratic time: seconds for 40 kB.
     package var streamSafe: String {
         guard utf8.count > Self.maxMarkCount, utf8.contains(where: { $0 >= 0x80 }) else { return self }
         var (safe, markCount) = (UnicodeScalarView(), 0)
         for scalar in unicodeScalars {
-            markCount = Self.isMark(scalar) ? markCount + 1 : 0
+            markCount = Self.isMark(scalar) || Self.regionalIndicators.contains(scalar.value) ? markCount + 1 : 0
             if markCount > Self.maxMarkCount {
                 safe.append("\u{34F}")
                 markCount = 1

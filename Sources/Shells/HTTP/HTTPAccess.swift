@@ -30,8 +30,9 @@ package struct HTTPAccess: Sendable {
     ///   - isSecure: Whether the client has verified the server's certificate. Its request may then contain any host
     ///     name.
     func decide(host: String, origin: String?, isSecure: Bool = false) -> Decision {
-        let name = Self.name(of: host)
-        if let hosts, !isSecure, !hosts.contains(name) { return .reject(host: name) }
+        if let hosts, !isSecure, case let name = Self.name(of: host), !hosts.contains(name) {
+            return .reject(host: name)
+        }
         guard let origins else { return .serve(allowedOrigin: "*") }
         return .serve(allowedOrigin: origin.flatMap { origins.contains($0) ? $0 : nil })
     }
