@@ -138,4 +138,48 @@ import Testing
                 "exchange is refused", "body evicts", "body is refused",
             ])
     }
+
+    /// Returns a budget whose slots all wait until the time 10, and their IDs.
+    private func fullBudget(network: (Int) -> UInt64) throws -> (budget: HTTPBudget, ids: [HTTPBudget.ID]) {
+        var budget = Model().budget
+        let ids = try (0..<Model.maxCount).map { index in
+            let added = budget.add(from: network(index), isFurtherStream: false, now: .uptimeNanoseconds(0))
+            let id = try #require(added)
+            budget.set(.waiting(protectedUntil: .uptimeNanoseconds(10)), of: id)
+            return id
+        }
+        return (budget, ids)
+    }
+
+    @Test(
+        arguments: [
+            // All connections belong to network 0.
+            (networkCount: 1, network: 0, now: 9, isAdmitted: false),
+            (networkCount: 1, network: 0, now: 10, isAdmitted: true),
+            (networkCount: 1, network: 100, now: 9, isAdmitted: true),
+            // Each connection has its own network.
+            (networkCount: 64, network: 100, now: 9, isAdmitted: false),
+        ] as [(Int, UInt64, UInt64, Bool)])
+    func aFurtherStreamReplacesOnlyOldConnectionsAndThoseOfCrowds(
+        networkCount: Int, network: UInt64, now: UInt64, isAdmitted: Bool
+    ) throws {
+        var (budget, ids) = try fullBudget { UInt64($0 % networkCount) }
+        let id = budget.add(from: network, isFurtherStream: true, now: .uptimeNanoseconds(now))
+        #expect((id != nil) == isAdmitted)
+        #expect(budget.takeEvicted() == (isAdmitted ? [ids[0]] : []))
+    }
+
+    @Test func aLongResponseReplacesTheOldestUnreadOnes() throws {
+        var (budget, ids) = try fullBudget { UInt64($0) }
+        for id in ids.prefix(6) { budget.setUnread(byteCount: 4 << 20, of: id) }
+        budget.setUnread(byteCount: nil, of: ids[0])
+        budget.set(.busy, of: ids[2])
+        budget.remove(ids[4])
+        budget.makeRoom(forResponse: 4 << 20)
+        #expect(budget.takeEvicted().isEmpty)
+        budget.makeRoom(forResponse: 8 << 20 + 1)
+        #expect(budget.takeEvicted() == [ids[1], ids[3]])
+        budget.makeRoom(forResponse: 100 << 20)
+        #expect(budget.takeEvicted() == [ids[5]])
+    }
 }
