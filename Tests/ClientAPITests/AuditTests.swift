@@ -76,7 +76,7 @@ import Testing
             try member.enableAuthentication()
             let call = member.client.startUnary(
                 "/etcdserverpb.KV/Put", message: put(Bytes(text: "key")).encoded(),
-                metadata: [GRPCMetadataEntry("token", "early.\(member.node.raft.log.appliedIndex.rawValue)")])
+                metadata: [GRPCMetadataEntry("token", "early.\(member.node.state.raft.log.appliedIndex.rawValue)")])
             member.runUntilIdle()
             var entry = InternalAuthenticateRequest()
             (entry.name, entry.simpleToken) = (Bytes(text: "owner"), Bytes(text: "early"))

@@ -71,7 +71,7 @@ import Watch
     @Test func renewalsStayInOrderAfterTheFirstHasWaited() throws {
         try TestMember.with(.gRPC) { member in
             try member.enableAuthentication()
-            let index = member.node.raft.log.appliedIndex.rawValue + 1
+            let index = member.node.state.raft.log.appliedIndex.rawValue + 1
             let call = member.client.openStream(
                 EtcdMethod.leaseKeepAlive.path, metadata: [GRPCMetadataEntry("token", "early.\(index)")])
             for id in 1...3 {

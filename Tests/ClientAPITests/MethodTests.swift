@@ -64,7 +64,7 @@ import Testing
 
     @Test func everyMethodRejectsAMalformedMessage() throws {
         try TestMember.with { member in
-            let before = member.node.raft.log.lastIndex
+            let before = member.node.state.raft.log.lastIndex
             for path in Self.paths + Self.otherPaths {
                 guard case .failure(let error) = try member.call(path, [0xff]) else {
                     Issue.record("\(path) accepted a malformed message")
@@ -72,7 +72,7 @@ import Testing
                 }
                 #expect(error == EtcdError(.internal, "grpc: error unmarshalling request: unexpected EOF"), "\(path)")
             }
-            #expect(member.node.raft.log.lastIndex == before)
+            #expect(member.node.state.raft.log.lastIndex == before)
         }
     }
 
@@ -113,7 +113,7 @@ import Testing
                 let header = try #require(header)
                 #expect(header.clusterID == member.node.clusterID.rawValue && header.clusterID != 0, "\(name)")
                 #expect(header.memberID == member.node.memberID.rawValue && header.memberID != 0, "\(name)")
-                #expect(header.raftTerm == member.node.raft.term.rawValue && header.raftTerm == 2, "\(name)")
+                #expect(header.raftTerm == member.node.state.raft.term.rawValue && header.raftTerm == 2, "\(name)")
                 #expect(header.revision == 2, "\(name)")
             }
             let members = try member.call("Cluster/MemberList", MemberListRequest(), as: MemberListResponse.self)
@@ -142,7 +142,7 @@ import Testing
             let status = try member.call("Maintenance/Status", StatusRequest(), as: StatusResponse.self)
             #expect(status.version == Bytes(text: "3.6.14") && status.storageVersion == Bytes(text: "3.6.0"))
             #expect(status.leader == member.node.memberID.rawValue && !status.isLearner)
-            #expect(status.raftTerm == 2 && status.raftIndex == member.node.raft.log.committedIndex.rawValue)
+            #expect(status.raftTerm == 2 && status.raftIndex == member.node.state.raft.log.committedIndex.rawValue)
             #expect(status.raftAppliedIndex == status.raftIndex && status.raftIndex >= 8)
             #expect(status.dbSize == Int64(member.node.store.sizeByteCount) && status.dbSize > 0)
             #expect(status.dbSizeInUse > 0 && status.dbSizeInUse <= status.dbSize)

@@ -200,13 +200,13 @@ import Testing
                 metadata[identity] = try member.metadata(of: "\(identity)")
             }
             for identity in Identity.allCases {
-                let entries = member.node.raft.log.lastIndex
+                let entries = member.node.state.raft.log.lastIndex
                 let leases = member.node.applier.leases.leaseIDs
                 let rejection = try permissionError(member, row, metadata[identity] ?? [])
                 if identity == .noToken { #expect(member.node.applier.leases.leaseIDs == leases, "\(row.path)") }
                 #expect(rejection == row.rule.rejection(of: identity), "\(row.path) \(identity)")
                 if identity == .noToken, row.rule != .everyone, row.path.contains("Maintenance") {
-                    #expect(member.node.raft.log.lastIndex == entries, "nothing is proposed")
+                    #expect(member.node.state.raft.log.lastIndex == entries, "nothing is proposed")
                 }
             }
         }

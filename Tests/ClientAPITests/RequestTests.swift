@@ -92,14 +92,14 @@ import Testing
     /// etcd crashes when it applies such an entry, so it must never reach the log.
     @Test func anAlarmOfAnUnknownActionNeverReachesTheLog() throws {
         try TestMember.with { member in
-            let before = member.node.raft.log.lastIndex
+            let before = member.node.state.raft.log.lastIndex
             for action in [3, 4, -1, Int32.max] {
                 var request = AlarmRequest()
                 request.action = AlarmAction(rawValue: action)
                 let error = try #require(try member.error("Maintenance/Alarm", request))
                 #expect(error == EtcdError(.invalidArgument, "etcdserver: unknown alarm action"))
             }
-            #expect(member.node.raft.log.lastIndex == before)
+            #expect(member.node.state.raft.log.lastIndex == before)
         }
     }
 

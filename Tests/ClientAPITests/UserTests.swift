@@ -83,7 +83,7 @@ import Testing
         try with { member in
             let token = try member.authenticate("reader").get()
             #expect(token.split(separator: ".").first?.count == 16)
-            #expect(token.hasSuffix(".\(member.node.raft.log.appliedIndex.rawValue - 1)"))
+            #expect(token.hasSuffix(".\(member.node.state.raft.log.appliedIndex.rawValue - 1)"))
             for (key, value) in [("token", token), ("authorization", token), ("authorization", "Bearer \(token)")] {
                 #expect(try member.error("KV/Range", range, [GRPCMetadataEntry(key, value)]) == nil)
             }
@@ -223,7 +223,8 @@ import Testing
     func aRequestWaitsForTheEntryOfItsToken(earlierEntryCount: Int, isOldForm: Bool) throws {
         try with { member in
             let root = try member.metadata(of: "root")
-            let next = member.node.raft.log.appliedIndex.rawValue + UInt64(earlierEntryCount) + (isOldForm ? 1 : 0)
+            let next =
+                member.node.state.raft.log.appliedIndex.rawValue + UInt64(earlierEntryCount) + (isOldForm ? 1 : 0)
             let early = member.client.startUnary(
                 "/etcdserverpb.KV/Range", message: range.encoded(),
                 metadata: [GRPCMetadataEntry("token", "early.\(next)")])

@@ -79,7 +79,7 @@ private final class Session {
         case 3: metadata["authorization"] = choices.damaged(Bytes(text: "Bearer ") + choices.pick(tokens))
         // A simple token ends with the index of a log entry.
         case 4, 5:
-            metadata["token"] = Bytes(text: "a.\(member.node.raft.log.appliedIndex.rawValue &+ choices.number())")
+            metadata["token"] = Bytes(text: "a.\(member.node.state.raft.log.appliedIndex.rawValue &+ choices.number())")
         case 6: metadata["certificate"] = Bytes(text: choices.pick(["root", "a", ""]))
         default: break
         }

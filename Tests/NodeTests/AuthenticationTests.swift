@@ -95,7 +95,7 @@ import Testing
         leader.node.users.authenticate(request, call)
         cluster.advance(milliseconds: 100)
         let token = try AuthenticateResponse(decoding: #require(leader.reply(to: call)).get().body).token
-        #expect(token.text.hasSuffix(".\(leader.node.raft.log.appliedIndex.rawValue - lag)"))
+        #expect(token.text.hasSuffix(".\(leader.node.state.raft.log.appliedIndex.rawValue - lag)"))
         for member in cluster.up { #expect(member.node.sender(token: token) == .user(user.name)) }
     }
 

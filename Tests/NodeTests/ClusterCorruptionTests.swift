@@ -158,7 +158,7 @@ import Testing
     @Test func aMemberSendsNoMessagesBeforeTheInitialCheck() throws {
         let member = try checkedMember()
         defer { member.close() }
-        let term = member.node.raft.term
+        let term = member.node.state.raft.term
         var heartbeat = RaftMessage()
         heartbeat.type = .heartbeat
         heartbeat.from = try #require(member.peers.first).id.rawValue
@@ -167,7 +167,7 @@ import Testing
         member.node.receive(heartbeat)
         for peer in member.peers { member.node.peers.connected(peer.id) }
         for _ in 1...100 { member.advance(milliseconds: 100) }
-        #expect(member.node.raft.term == term && member.sent.isEmpty && member.logJobs.isEmpty)
+        #expect(member.node.state.raft.term == term && member.sent.isEmpty && member.logJobs.isEmpty)
         #expect(member.node.nanosecondsToNextWork(max: 1_000_000_000) > 0)
         member.runReader()
         #expect(member.requests.count == 2)

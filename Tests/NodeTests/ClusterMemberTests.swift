@@ -70,7 +70,7 @@ import Testing
         joined.onEffect = nil
         #expect(
             joined.node.applier.cluster.members.count == 4 && joined.node.applier.cluster.member(id)?.name.text == "m4")
-        #expect(cluster.up.allSatisfy { $0.node.raft.configuration.voters.count == 4 })
+        #expect(cluster.up.allSatisfy { $0.node.state.raft.configuration.voters.count == 4 })
         let other = try #require(try cluster.followers().first { $0 !== joined })
         cluster.crash(other.node.memberID)
         try put(cluster, 5)
@@ -104,9 +104,9 @@ import Testing
         #expect(joined.readyCount == 1)
         // The member does not publish itself again after the timeout of the proposal.
         cluster.advance(milliseconds: 10_000)
-        let index = leader.node.raft.log.lastIndex
+        let index = leader.node.state.raft.log.lastIndex
         cluster.advance(milliseconds: 10_000)
-        #expect(joined.readyCount == 1 && leader.node.raft.log.lastIndex == index)
+        #expect(joined.readyCount == 1 && leader.node.state.raft.log.lastIndex == index)
         cluster.close()
     }
 
@@ -234,13 +234,13 @@ import Testing
         #expect(cluster.promotionTokens == [Bytes(text: "abc.7")])
         try cluster.join(id, name: "m4")
         cluster.advance(milliseconds: 500)
-        #expect(cluster.member(id).node.raft.role == .follower && cluster.member(id).node.isLearner)
+        #expect(cluster.member(id).node.state.raft.role == .follower && cluster.member(id).node.isLearner)
         let token = promote(cluster, id, through: follower)
         cluster.settle()
         let response = try MemberPromoteResponse(decoding: #require(try follower.reply(to: token)?.get()).body)
         #expect(response.members.count == 4 && response.members.allSatisfy { !$0.isLearner })
         cluster.advance(milliseconds: 200)
-        #expect(cluster.up.allSatisfy { $0.node.raft.configuration.voters.count == 4 })
+        #expect(cluster.up.allSatisfy { $0.node.state.raft.configuration.voters.count == 4 })
         #expect(!cluster.member(id).node.isLearner)
         for (wanted, error) in [(id, EtcdError.memberNotLearner), (MemberID(77), .memberNotFound)] {
             for member in [leader, follower] {
@@ -261,7 +261,7 @@ import Testing
         let (follower, other) = (followers[0], followers[1].node.memberID)
         cluster.crash(try cluster.theLeader().node.memberID)
         cluster.crash(other)
-        try cluster.advance(until: "there is no leader") { _ in follower.node.raft.leader == .none }
+        try cluster.advance(until: "there is no leader") { _ in follower.node.state.raft.leader == .none }
         let token = promote(cluster, id, through: follower)
         cluster.advance(milliseconds: 500)
         #expect(!follower.hasResponse(token))

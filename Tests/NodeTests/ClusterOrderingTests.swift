@@ -20,12 +20,12 @@ import Testing
         let follower = try cluster.followers()[0]
         let id = follower.node.memberID
         cluster.stalledLogs = [id]
-        let before = follower.node.raft.log.lastIndex
+        let before = follower.node.state.raft.log.lastIndex
         try cluster.theLeader().put("a")
         var sent: [RaftMessage] = []
         cluster.onSend = { if $0.from == id.rawValue { sent.append($0) } }
         cluster.settle()
-        #expect(follower.node.raft.log.lastIndex == before.next, "the entry was received")
+        #expect(follower.node.state.raft.log.lastIndex == before.next, "the entry was received")
         #expect(!follower.logJobs.isEmpty)
         #expect(!sent.contains { $0.type == .appResp && $0.index > before.rawValue }, "it is not written")
         // Meanwhile, the follower receives another entry, and an append that it already has.
@@ -83,7 +83,7 @@ import Testing
         cluster.onSend = { if $0.type == .vote || $0.type == .voteResp { votes.append($0) } }
         cluster.crash(leader.node.memberID)
         cluster.advance(milliseconds: 5000)
-        #expect(voters.contains { $0.node.raft.role == .candidate }, "one member campaigns")
+        #expect(voters.contains { $0.node.state.raft.role == .candidate }, "one member campaigns")
         #expect(votes.isEmpty && cluster.leader == nil)
         cluster.stalledLogs = []
         _ = try cluster.elect()
@@ -104,7 +104,7 @@ import Testing
         cluster.stalledLogs = [leader.node.memberID]
         cluster.settle()
         #expect(leader.hasResponse(first), "two followers have synced it")
-        #expect(leader.node.raft.log.syncedIndex < leader.node.raft.log.appliedIndex)
+        #expect(leader.node.state.raft.log.syncedIndex < leader.node.state.raft.log.appliedIndex)
         // The leader continues while its own log is written.
         let second = leader.put("b")
         cluster.settle()
@@ -122,7 +122,7 @@ import Testing
         leader.onEffect = { effect in
             guard case .respond(_, .success) = effect else { return }
             checked += 1
-            let applied = leader.node.raft.log.appliedIndex.rawValue
+            let applied = leader.node.state.raft.log.appliedIndex.rawValue
             let holders = cluster.up.filter { ((try? TestMember.lastLogIndex(on: $0.crashed())) ?? 0) >= applied }
             #expect(holders.count >= 2)
         }
@@ -166,9 +166,9 @@ import Testing
         cluster.stalledLogs = [leader.node.memberID]
         let token = leader.put("a")
         cluster.settle()
-        #expect(leader.hasResponse(token) && leader.node.store.appliedIndex > leader.node.raft.log.syncedIndex)
+        #expect(leader.hasResponse(token) && leader.node.store.appliedIndex > leader.node.state.raft.log.syncedIndex)
         cluster.advance(milliseconds: 300)
-        #expect(leader.node.store.committedIndex <= leader.node.raft.log.syncedIndex)
+        #expect(leader.node.store.committedIndex <= leader.node.state.raft.log.syncedIndex)
         // After a crash at this point, the backend contains no entry that is missing in the log.
         let disk = leader.crashed()
         let inFile = try TestMember.withStore(on: disk) { $0.appliedIndex }
@@ -231,7 +231,8 @@ import Testing
         for number in 1...5 { leader.put("c \(number)") }
         cluster.settle()
         #expect(
-            leader.node.raft.log.appliedIndex == leader.node.raft.log.lastIndex, "the other members have all entries")
+            leader.node.state.raft.log.appliedIndex == leader.node.state.raft.log.lastIndex,
+            "the other members have all entries")
         leader.runStore()
         var isSaved = false
         while !isSaved, let job = leader.logJobs.first {
@@ -293,14 +294,14 @@ import Testing
         heartbeat.type = .heartbeat
         heartbeat.from = next.rawValue
         heartbeat.to = old.node.memberID.rawValue
-        heartbeat.term = old.node.raft.term.next.rawValue
+        heartbeat.term = old.node.state.raft.term.next.rawValue
         old.node.receive(heartbeat)
         for peerRequest in try #require(cluster.heldVersions) {
             #expect(peerRequest.requester == old.node.memberID)
             old.node.peerRequests.completed(peerRequest.number, .success(.version(server: "3.6.0", cluster: "3.6.0")))
         }
         old.pump()
-        #expect(old.node.raft.leader == next)
+        #expect(old.node.state.raft.leader == next)
         let proposals = old.sent.filter { $0.type == .prop }.flatMap(\.entries).filter { entry in
             guard let request = try? InternalRaftRequest(decoding: entry.data ?? []) else { return false }
             if case .clusterVersionSet? = request.operation { return true }

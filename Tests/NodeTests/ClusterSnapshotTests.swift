@@ -35,13 +35,13 @@ import Watch
         for member in late { cluster.isolate(member) }
         try write(cluster)
         let leader = try cluster.theLeader()
-        #expect(late.allSatisfy { $0.node.raft.log.lastIndex < leader.node.raft.log.compactedIndex })
+        #expect(late.allSatisfy { $0.node.state.raft.log.lastIndex < leader.node.state.raft.log.compactedIndex })
         return (cluster, late)
     }
 
     private func caughtUp(_ cluster: TestCluster) -> Bool {
-        guard let index = cluster.leader?.node.raft.log.appliedIndex else { return false }
-        return cluster.up.allSatisfy { $0.node.raft.log.appliedIndex == index }
+        guard let index = cluster.leader?.node.state.raft.log.appliedIndex else { return false }
+        return cluster.up.allSatisfy { $0.node.state.raft.log.appliedIndex == index }
     }
 
     @Test func aLeaderWithAMalformedStoreStopsInsteadOfSendingIt() throws {
@@ -85,15 +85,15 @@ import Watch
         let leader = try cluster.theLeader()
         let transfer = cluster.snapshotsInTransfer[0].transfer
         let metadata = try #require(transfer.message.snapshot?.metadata)
-        #expect(transfer.to == late[0].node.memberID && transfer.message.term == leader.node.raft.term.rawValue)
-        #expect(metadata.confState == leader.node.raft.configuration)
+        #expect(transfer.to == late[0].node.memberID && transfer.message.term == leader.node.state.raft.term.rawValue)
+        #expect(metadata.confState == leader.node.state.raft.configuration)
         // The backend continues to be committed, and the log keeps the entries that the receiver needs next.
         for _ in 1...6 {
             try write(cluster)
             cluster.advance(milliseconds: 200)
         }
         #expect(leader.node.store.committedIndex.rawValue > metadata.index + 100)
-        #expect(leader.node.raft.log.compactedIndex.rawValue <= metadata.index)
+        #expect(leader.node.state.raft.log.compactedIndex.rawValue <= metadata.index)
         // The pinned pages are unchanged, except for free pages.
         let bytes = try transfer.bytes()
         let disk = SimulatedDisk()
@@ -109,7 +109,7 @@ import Watch
         // The log eventually releases the entries that the receiver needed.
         cluster.advance(milliseconds: 31_000)
         try write(cluster)
-        #expect(leader.node.raft.log.compactedIndex.rawValue > metadata.index + 100)
+        #expect(leader.node.state.raft.log.compactedIndex.rawValue > metadata.index + 100)
         #expect(leader.node.store.openViewCount == 1)
     }
 
@@ -128,9 +128,9 @@ import Watch
         #expect(leader.commitJob != nil)
         cluster.heal()
         cluster.advance(milliseconds: 300)
-        let pendingRequests = leader.node.raft.log.appliedIndex
+        let pendingRequests = leader.node.state.raft.log.appliedIndex
         try write(cluster)
-        #expect(leader.node.raft.log.compactedIndex > pendingRequests)
+        #expect(leader.node.state.raft.log.compactedIndex > pendingRequests)
         leader.runStore()
         leader.runStore()
         #expect(cluster.snapshotCount == 0)
@@ -191,12 +191,13 @@ import Watch
         cluster.heal()
         try cluster.advance(until: "it came") { _ in !late[0].preparations.isEmpty }
         let leader = try cluster.theLeader()
-        let term = leader.node.raft.term
+        let term = leader.node.state.raft.term
         try write(cluster)
         cluster.advance(milliseconds: 5_000)
         #expect(cluster.snapshotCount == 1 && late[0].preparations.count == 1)
-        #expect(leader.node.raft.term == term && late[0].node.raft.term == term, "heartbeats are acknowledged")
-        #expect(late[0].node.raft.leader == leader.node.memberID)
+        #expect(
+            leader.node.state.raft.term == term && late[0].node.state.raft.term == term, "heartbeats are acknowledged")
+        #expect(late[0].node.state.raft.leader == leader.node.memberID)
         #expect(late[0].node.snapshotInstaller.isInstalling && !leader.node.snapshotInstaller.isInstalling)
         cluster.stalledInstallers = []
         try cluster.advance(until: "all members have the same entries", caughtUp)
@@ -216,7 +217,9 @@ import Watch
             var left = moment
             var clone: SimulatedDisk?
             member.disk.beforeOperation = { [unowned member] _, _ in
-                guard clone == nil, !member.preparations.isEmpty || member.node.raft.log.isInstalling else { return }
+                guard clone == nil, !member.preparations.isEmpty || member.node.state.raft.log.isInstalling else {
+                    return
+                }
                 if left == 0 {
                     clone = member.crashed(policy)
                     // The other members must not receive messages from it any more.

@@ -53,10 +53,11 @@ import Testing
             let disk = SimulatedDisk()
             let node = try open(settings(number), disk)
             #expect(node.memberID == MemberID(id) && node.clusterID == ClusterID(0x8e67_f3b9_7769_8ab3))
-            #expect(node.raft.configuration.voters == Self.ids && node.raft.term == Term(1))
+            #expect(node.state.raft.configuration.voters == Self.ids && node.state.raft.term == Term(1))
             #expect(node.applier.cluster.members.map(\.id.rawValue) == Self.ids)
             #expect(node.applier.cluster.members.map(\.name.text) == ["m2", "m3", "m1"])
-            #expect(node.raft.log.committedIndex == LogIndex(3) && node.raft.log.appliedIndex == LogIndex(3))
+            #expect(
+                node.state.raft.log.committedIndex == LogIndex(3) && node.state.raft.log.appliedIndex == LogIndex(3))
             node.close()
             logs.append(try WALReader.read(disk: disk, directory: Self.wal).entries)
         }
@@ -75,7 +76,7 @@ import Testing
         #expect(clones.count > 30)
         for clone in clones {
             let node = try open(settings(1), clone)
-            #expect(node.memberID == MemberID(Self.ids[2]) && node.raft.configuration.voters == Self.ids)
+            #expect(node.memberID == MemberID(Self.ids[2]) && node.state.raft.configuration.voters == Self.ids)
             node.close()
         }
     }
@@ -123,14 +124,16 @@ import Testing
         let disk = SimulatedDisk()
         let node = try open(joining, disk)
         #expect(node.memberID == MemberID(4) && node.clusterID == ClusterID(0xc1))
-        #expect(node.raft.log.lastIndex == .zero && node.raft.configuration == ConfState() && node.raft.term == .zero)
+        #expect(
+            node.state.raft.log.lastIndex == .zero && node.state.raft.configuration == ConfState()
+                && node.state.raft.term == .zero)
         #expect(node.applier.cluster.members.isEmpty)
         node.close()
         // A restart does not create a new cluster, regardless of the flags.
         for settings in [joining, settings(1), TestMember.settings] {
             let again = try open(settings, disk)
             #expect(again.memberID == MemberID(4) && again.clusterID == ClusterID(0xc1))
-            #expect(again.raft.log.lastIndex == .zero && again.raft.configuration == ConfState())
+            #expect(again.state.raft.log.lastIndex == .zero && again.state.raft.configuration == ConfState())
             again.close()
         }
     }

@@ -88,7 +88,7 @@ import Testing
             "members with version 3.5 can join")
         let lowered = try #require(lowering(cluster, to: "3.5.0"))
         #expect(
-            cluster.up.allSatisfy { $0.node.raft.log.compactedIndex >= lowered },
+            cluster.up.allSatisfy { $0.node.state.raft.log.compactedIndex >= lowered },
             "and are not sent entries that say the cluster was of 3.6")
         // The members are replaced by etcd 3.5 one after another, except the leader.
         let leader = try cluster.theLeader().node.memberID

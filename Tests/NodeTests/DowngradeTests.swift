@@ -137,10 +137,10 @@ import Testing
         if member.commitJob == nil { member.advance(milliseconds: 100) }
         member.runStore()
         try #require(isWritingRecord)
-        try #require(member.node.store.committedIndex < member.node.raft.log.appliedIndex)
+        try #require(member.node.store.committedIndex < member.node.state.raft.log.appliedIndex)
         member.advance(milliseconds: 100)
         while member.commitJob != nil { member.runStore() }
-        #expect(member.node.store.committedIndex == member.node.raft.log.appliedIndex)
+        #expect(member.node.store.committedIndex == member.node.state.raft.log.appliedIndex)
         // Only the pending jobs are executed; there are no new entries.
         member.settle()
         #expect(member.node.applier.cluster.storageVersion == nil)

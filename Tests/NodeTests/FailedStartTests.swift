@@ -62,7 +62,7 @@ import Testing
         settings.forcesNewCluster = recordsConfiguration
         let voters = restored.members.members.prefix(settings.forcesNewCluster ? 1 : 3).map(\.id.rawValue)
         try failEachOperation(on: try restored.disk(from: try source()), settings) { node in
-            #expect(node.mvcc.currentRevision == 6 && node.raft.configuration.voters.sorted() == voters.sorted())
+            #expect(node.mvcc.currentRevision == 6 && node.state.raft.configuration.voters.sorted() == voters.sorted())
         }
     }
 

@@ -16,7 +16,7 @@ import Testing
         #expect(!follower.hasResponse(token))
         cluster.settle()
         #expect(try #require(follower.reply(to: token)).get().revision == 2)
-        #expect(follower.node.raft.role == .follower)
+        #expect(follower.node.state.raft.role == .follower)
     }
 
     @Test func everyMemberReportsAnUndecodableEntry() throws {
@@ -28,7 +28,7 @@ import Testing
         cluster.settle()
         for member in try cluster.followers() + [leader] {
             let skipped = member.events.compactMap { if case .entrySkipped(let index, _) = $0 { index } else { nil } }
-            #expect(skipped == [member.node.raft.log.appliedIndex])
+            #expect(skipped == [member.node.state.raft.log.appliedIndex])
         }
     }
 
@@ -36,7 +36,7 @@ import Testing
         let first = try TestMember.ready()
         _ = first.propose(Proposal(.put, payload: [0xFF]))
         first.settle()
-        let index = first.node.raft.log.appliedIndex
+        let index = first.node.state.raft.log.appliedIndex
         // The next batch records that the entry is committed.
         first.put("a")
         first.settle()
@@ -156,7 +156,7 @@ import Testing
             leader.node.peers.connected(follower.node.memberID)
         }
         cluster.advance(milliseconds: 7100)
-        #expect(leader.node.raft.role == .leader)
+        #expect(leader.node.state.raft.role == .leader)
         #expect(leader.reply(to: token) == .failure(.timeoutDueToConnectionLost))
     }
 

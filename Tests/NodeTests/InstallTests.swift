@@ -33,7 +33,7 @@ import Watch
     private func expect(_ member: TestMember, has snapshot: TestSnapshot) throws {
         #expect(member.stops.isEmpty && member.rejections.isEmpty)
         #expect(member.node.store.appliedIndex == snapshot.index)
-        #expect(member.node.raft.log.appliedIndex == snapshot.index)
+        #expect(member.node.state.raft.log.appliedIndex == snapshot.index)
         #expect(member.node.mvcc.currentRevision == snapshot.revision)
         #expect(try member.hashNow().hash == snapshot.hash)
         try member.node.store.check()
@@ -60,22 +60,23 @@ import Watch
         let before = member.node.mvcc.currentRevision
         member.receive(snapshot)
         // The old store stays in use until the snapshot is open.
-        #expect(member.preparations.count == 1 && member.node.raft.role == .leader)
+        #expect(member.preparations.count == 1 && member.node.state.raft.role == .leader)
         #expect(member.node.mvcc.currentRevision == before)
         member.settle()
         try expect(member, has: snapshot)
         #expect(member.installed == [snapshot.index])
-        #expect(member.node.raft.term.rawValue == snapshot.message.term && member.node.raft.role == .follower)
+        #expect(
+            member.node.state.raft.term.rawValue == snapshot.message.term && member.node.state.raft.role == .follower)
         #expect(member.node.applier.leases.lease(LeaseID(5))?.sortedKeys == [Bytes(text: "leased")])
         #expect(member.node.applier.alarms.hasNoSpace)
         #expect(member.node.applier.cluster.members.count == 2 && member.peers.count == 1)
-        #expect(member.node.raft.configuration.learners.count == 1)
+        #expect(member.node.state.raft.configuration.learners.count == 1)
         #expect(try member.snapshotFiles().filter { $0.hasPrefix("db") } == ["db", "db.checksums"])
         #expect(try member.snapshotFiles().filter { $0.contains(".snap.db") } == [])
         // A restart uses the new store.
         let again = try TestMember(disk: member.crashed(), isStarted: false)
         #expect(again.node.mvcc.currentRevision == snapshot.revision)
-        #expect(again.node.raft.log.compactedIndex == snapshot.index)
+        #expect(again.node.state.raft.log.compactedIndex == snapshot.index)
         again.close()
     }
 
@@ -85,7 +86,7 @@ import Watch
         let snapshot = try TestSnapshot(ahead: member) { self.write($0) }
         member.receive(snapshot)
         member.runInstaller()
-        #expect(member.node.raft.log.isInstalling)
+        #expect(member.node.state.raft.log.isInstalling)
         return (member, snapshot)
     }
 
@@ -262,7 +263,7 @@ import Watch
         case .missing: break
         case .revision: snapshot.bytes = try withoutKeys(snapshot.bytes)
         }
-        let (term, before) = (member.node.raft.term, member.node.mvcc.currentRevision)
+        let (term, before) = (member.node.state.raft.term, member.node.mvcc.currentRevision)
         let path = "/data/member/snap/\(snapshot.index.rawValue.fixedHexadecimal).snap.db"
         if damage == .missing {
             member.node.snapshotInstaller.received(snapshot.message, databasePath: path)
@@ -273,7 +274,7 @@ import Watch
         let token = member.put("meanwhile")
         member.settle()
         #expect(member.rejections.count == 1 && member.installed.isEmpty && member.stops.isEmpty)
-        #expect(member.node.raft.term == term && member.node.raft.role == .leader)
+        #expect(member.node.state.raft.term == term && member.node.state.raft.role == .leader)
         #expect(try #require(member.reply(to: token)).get().revision == before + 1)
         #expect(try member.snapshotFiles().allSatisfy { !$0.contains(".snap.db") })
         // A valid snapshot is accepted afterwards.
@@ -316,7 +317,7 @@ import Watch
         member.settle()
         for _ in 1...6 { member.put("more") }
         member.settle()
-        #expect(snapshot.index <= member.node.raft.log.committedIndex)
+        #expect(snapshot.index <= member.node.state.raft.log.committedIndex)
         let before = member.node.mvcc.currentRevision
         member.receive(snapshot)
         member.settle()
@@ -330,7 +331,7 @@ import Watch
         let member = try behind()
         let snapshot = try TestSnapshot(ahead: member) { self.write($0) }
         var late = snapshot
-        late.message.term = member.node.raft.term.rawValue - 1
+        late.message.term = member.node.state.raft.term.rawValue - 1
         member.receive(late)
         let path = "/data/member/snap/\(snapshot.index.rawValue.fixedHexadecimal).snap.db"
         #expect(member.disk.contents(of: path) != nil)

@@ -25,7 +25,7 @@ import Testing
         #expect(!old.hasResponse(token))
         try cluster.advance(until: "leadership is transferred", limit: 500) { _ in old.hasResponse(token) }
         #expect(old.reply(to: token) == .success(.withoutHeader))
-        #expect(target.node.raft.role == .leader && old.node.raft.leader == target.node.memberID)
+        #expect(target.node.state.raft.role == .leader && old.node.state.raft.leader == target.node.memberID)
         #expect(!old.node.leadership.isTransferring)
     }
 
@@ -51,7 +51,7 @@ import Testing
         let token = move(leader, to: target)
         cluster.advance(milliseconds: 6900)
         #expect(!leader.hasResponse(token))
-        #expect(leader.node.raft.leadTransferee == nil, "Raft has cancelled the transfer")
+        #expect(leader.node.state.raft.leadTransferee == nil, "Raft has cancelled the transfer")
         cluster.advance(milliseconds: 200)
         #expect(
             leader.reply(to: token)
@@ -75,7 +75,7 @@ import Testing
         try cluster.advance(until: "leadership is transferred", limit: 500) { _ in
             !leader.node.leadership.isTransferring
         }
-        #expect(followers[1].node.raft.role == .leader)
+        #expect(followers[1].node.state.raft.role == .leader)
         // A follower has no leadership to transfer.
         leader.node.leadership.transferBeforeShutdown()
         #expect(!leader.node.leadership.isTransferring)
@@ -85,7 +85,7 @@ import Testing
         let cluster = try TestCluster.ready()
         defer { cluster.close() }
         let follower = try cluster.followers()[0]
-        let term = try cluster.theLeader().node.raft.term
+        let term = try cluster.theLeader().node.state.raft.term
         cluster.paused = [follower.node.memberID]
         cluster.advance(milliseconds: 5000)
         cluster.paused = []
@@ -94,7 +94,7 @@ import Testing
         cluster.advance(milliseconds: 3000)
         cluster.onSend = nil
         #expect(votes == 0)
-        #expect(cluster.up.allSatisfy { $0.node.raft.term == term })
+        #expect(cluster.up.allSatisfy { $0.node.state.raft.term == term })
     }
 
     @Test func aMissingLeaderIsDetectedAfterAnElectionTimeout() throws {

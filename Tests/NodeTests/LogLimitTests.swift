@@ -22,7 +22,7 @@ import Testing
             member.advance(milliseconds: 1000)
         }
         #expect(member.reply(to: try #require(rejected)) == .failure(.tooManyRequests))
-        #expect((25..<35).contains(member.node.mvcc.currentRevision) && member.node.raft.log.byteCount < 32_000)
+        #expect((25..<35).contains(member.node.mvcc.currentRevision) && member.node.state.raft.log.byteCount < 32_000)
         member.settle()
         let later = member.put("later")
         member.settle()
@@ -52,7 +52,7 @@ import Testing
         let member = try TestMember.ready(settings: smallBackend)
         let tokens = rewriteValue(member)
         #expect(member.node.store.pendingByteCount + member.node.store.frozenByteCount < 45_000)
-        #expect(try TestMember.hardState(on: member.crashed()).commit == member.node.raft.log.lastIndex.rawValue)
+        #expect(try TestMember.hardState(on: member.crashed()).commit == member.node.state.raft.log.lastIndex.rawValue)
         let last = member.put("waits, too")
         member.settle()
         #expect(try (tokens + [last]).map { try member.reply(to: $0)?.get().revision } == Array(3...103))
@@ -72,9 +72,10 @@ import Testing
             cluster.settle()
             #expect(try leader.reply(to: token)?.get() != nil)
         }
-        #expect(follower.node.raft.log.byteCount < 55_000 && follower.node.mvcc.currentRevision < 20)
+        #expect(follower.node.state.raft.log.byteCount < 55_000 && follower.node.mvcc.currentRevision < 20)
         #expect(
-            try TestMember.hardState(on: follower.crashed()).commit == follower.node.raft.log.committedIndex.rawValue)
+            try TestMember.hardState(on: follower.crashed()).commit
+                == follower.node.state.raft.log.committedIndex.rawValue)
         var resentCount = 0
         cluster.onSend = { if !$0.entries.isEmpty || $0.reject { resentCount += 1 } }
         cluster.advance(milliseconds: 1000)
@@ -118,9 +119,9 @@ import Testing
         _ = member.propose(Proposal(.leaseGrant, grant))
         member.settle()
         _ = rewriteValue(member)
-        let lastIndex = member.node.raft.log.lastIndex
+        let lastIndex = member.node.state.raft.log.lastIndex
         for _ in 0..<8 { member.advance(milliseconds: 500) }
-        #expect(member.node.raft.log.isApplyPaused && member.node.raft.log.lastIndex == lastIndex.next)
+        #expect(member.node.state.raft.log.isApplyPaused && member.node.state.raft.log.lastIndex == lastIndex.next)
         member.settle()
         #expect(!member.node.applier.leases.exists(LeaseID(7)))
     }
@@ -141,7 +142,7 @@ import Testing
         #expect(leader.node.mvcc.currentRevision == 15 && results.last == .failure(.tooManyRequests))
         cluster.stalledLogs = []
         cluster.settle()
-        #expect(leader.node.raft.log.pendingByteCount == 0)
+        #expect(leader.node.state.raft.log.pendingByteCount == 0)
     }
 
     @Test func aFollowerLimitsItsLogWhileItInstallsASnapshot() throws {
@@ -164,7 +165,9 @@ import Testing
         put(count: 20)
         cluster.heal()
         put(count: 50)
-        #expect(follower.node.raft.log.isInstalling && (28_000..<33_000).contains(follower.node.raft.log.byteCount))
+        #expect(
+            follower.node.state.raft.log.isInstalling
+                && (28_000..<33_000).contains(follower.node.state.raft.log.byteCount))
         cluster.stalledStores = []
         try cluster.advance(until: "the follower has caught up") { _ in follower.node.mvcc.currentRevision == 73 }
     }
@@ -179,12 +182,12 @@ import Testing
         let proposer = isForwarded ? followers[0] : leader
         let tokens = (0..<100).map { _ in proposer.put("key", Bytes(repeating: 1, count: 2000)) }
         cluster.settle()
-        #expect((30_000..<33_000).contains(leader.node.raft.log.pendingByteCount))
+        #expect((30_000..<33_000).contains(leader.node.state.raft.log.pendingByteCount))
         #expect(proposer.reply(to: tokens[99]) == (isForwarded ? nil : .failure(.tooManyRequests)))
         let small = proposer.put("small")
         cluster.stalledLogs = []
         try cluster.advance(until: "the small put has a response") { _ in proposer.hasResponse(small) }
-        #expect(try proposer.reply(to: small)?.get() != nil && leader.node.raft.log.pendingByteCount == 0)
+        #expect(try proposer.reply(to: small)?.get() != nil && leader.node.state.raft.log.pendingByteCount == 0)
     }
 
     /// Their entries are committed only together with the first entry of the next leader.
@@ -199,9 +202,9 @@ import Testing
         cluster.settle()
         cluster.crash(leader.node.memberID)
         cluster.stalledLogs = []
-        #expect(followers.allSatisfy { $0.node.raft.log.pendingByteCount >= 20_000 })
+        #expect(followers.allSatisfy { $0.node.state.raft.log.pendingByteCount >= 20_000 })
         try cluster.advance(until: "the entries are applied") { _ in
-            followers.allSatisfy { $0.node.raft.log.pendingByteCount == 0 && $0.node.mvcc.currentRevision > 100 }
+            followers.allSatisfy { $0.node.state.raft.log.pendingByteCount == 0 && $0.node.mvcc.currentRevision > 100 }
         }
     }
 

@@ -46,8 +46,8 @@ import Testing
         let id = try MemberID(#require(added.member).id)
         #expect(added.member?.isLearner == true && added.member?.peerURLs == urls && added.member?.name == [])
         #expect(Set(added.members.map(\.id)) == [id.rawValue, member.node.memberID.rawValue])
-        #expect(member.node.raft.configuration.learners == [id.rawValue])
-        #expect(member.node.raft.configuration.voters == [member.node.memberID.rawValue])
+        #expect(member.node.state.raft.configuration.learners == [id.rawValue])
+        #expect(member.node.state.raft.configuration.voters == [member.node.memberID.rawValue])
 
         let update = change(member) { $0.members.update(id, peerURLs: [Bytes(text: "http://b:1")], $1) }
         member.settle()
@@ -64,7 +64,7 @@ import Testing
         member.settle()
         let left = try MemberListResponse(decoding: #require(try member.reply(to: remove)?.get()).body)
         #expect(left.members.map(\.id) == [member.node.memberID.rawValue])
-        #expect(member.node.raft.configuration.learners.isEmpty)
+        #expect(member.node.state.raft.configuration.learners.isEmpty)
         // Within the same second, the same URLs result in the same ID, which cannot be used again after its removal.
         #expect(rejection(member, add(member, [urls[0].text])) == .memberNotFound)
         member.advance(milliseconds: 1000)
@@ -76,7 +76,7 @@ import Testing
         let member = try TestMember.ready()
         let id = try MemberID(#require(try learner(member).member).id)
         let own = member.node.memberID
-        let log = member.node.raft.log.lastIndex
+        let log = member.node.state.raft.log.lastIndex
         let stranger = MemberID(77)
         let ownURL = try #require(member.node.applier.cluster.member(own)?.peerURLs[0])
         let expected: [(RequestToken, EtcdError)] = [
@@ -100,7 +100,7 @@ import Testing
         for (number, (token, error)) in expected.enumerated() {
             #expect(rejection(member, token) == error, "case \(number)")
         }
-        #expect(member.node.raft.log.lastIndex == log)
+        #expect(member.node.state.raft.log.lastIndex == log)
         let moved = change(member) { $0.leadership.move(to: own, $1) }
         #expect(try member.reply(to: moved)?.get() == .withoutHeader)
     }
@@ -128,7 +128,7 @@ import Testing
         let member = try TestMember.ready(settings: settings)
         for port in 1...3 { _ = try learner(member, "http://a:\(port)") }
         #expect(rejection(member, add(member, ["http://a:4"])) == .tooManyLearners)
-        #expect(member.node.raft.configuration.learners.count == 3)
+        #expect(member.node.state.raft.configuration.learners.count == 3)
     }
 
     @Test func changesAreAppliedOneByOne() throws {
@@ -195,7 +195,7 @@ import Testing
             let recovered = try TestMember.ready(disk: clone.disk)
             let allowed = states[clone.atLeast...min(clone.atMost, 3)]
             #expect(allowed.contains(members(recovered)))
-            #expect(recovered.node.raft.configuration == recovered.node.applier.cluster.confState)
+            #expect(recovered.node.state.raft.configuration == recovered.node.applier.cluster.confState)
             let put = recovered.put("a")
             recovered.settle()
             #expect(recovered.hasResponse(put))
@@ -216,6 +216,6 @@ import Testing
         again.settle()
         #expect(members(again) == [["http://a:1"]])
         #expect(rejection(again, early) == .memberNotFound)
-        #expect(again.node.raft.configuration.learners.count == 1)
+        #expect(again.node.state.raft.configuration.learners.count == 1)
     }
 }

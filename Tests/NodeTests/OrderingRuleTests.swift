@@ -35,7 +35,7 @@ import Testing
             guard case .respond = effect else { return }
             checked += 1
             let survivor = try? TestMember.lastLogIndex(on: member.crashed())
-            #expect(survivor == member.node.raft.log.appliedIndex.rawValue)
+            #expect(survivor == member.node.state.raft.log.appliedIndex.rawValue)
         }
         for number in 1...20 {
             member.put("key \(number)")
@@ -63,10 +63,13 @@ import Testing
         let member = try TestMember(disk: first.crashed(.loseAllUnsynced))
         let linearizable = member.range("a")
         while case .batch? = member.logJobs.first, !member.hasResponse(linearizable) {
-            #expect(member.node.raft.log.term(at: member.node.raft.log.appliedIndex) != member.node.raft.term)
+            #expect(
+                member.node.state.raft.log.term(at: member.node.state.raft.log.appliedIndex)
+                    != member.node.state.raft.term)
             member.runLog()
         }
-        #expect(member.node.raft.log.term(at: member.node.raft.log.appliedIndex) == member.node.raft.term)
+        #expect(
+            member.node.state.raft.log.term(at: member.node.state.raft.log.appliedIndex) == member.node.state.raft.term)
         #expect(try member.rangeResponse(to: linearizable).count == 1)
     }
 

@@ -65,7 +65,7 @@ import Testing
         #expect(follower.node.proposals.writeByteCount == 0)
         follower.put("lost, too")
         try cluster.advance(until: "a new leader") { _ in
-            ![.none, old.node.memberID].contains(follower.node.raft.leader)
+            ![.none, old.node.memberID].contains(follower.node.state.raft.leader)
         }
         #expect(follower.node.proposals.writeByteCount == 0 && !follower.hasResponse(token))
     }
@@ -270,12 +270,12 @@ import Testing
         let member = try TestMember.ready()
         var message = RaftMessage()
         (message.type, message.from, message.to) = (.vote, 7, member.node.memberID.rawValue)
-        message.term = member.node.raft.term.rawValue + 1
+        message.term = member.node.state.raft.term.rawValue + 1
         message.context = Bytes(text: "CampaignTransfer")
         member.node.receive(message)
         let token = member.put("a")
         member.settle()
-        try #require(member.node.raft.leader == .none && !member.hasResponse(token))
+        try #require(member.node.state.raft.leader == .none && !member.hasResponse(token))
         member.node.start()
         member.pump()
         member.settle()

@@ -69,10 +69,10 @@ import Testing
     @Test func entriesAboveTheQuotaRaiseOneAlarm() throws {
         let member = try fullMember()
         defer { member.close() }
-        let index = member.node.raft.log.lastIndex.rawValue
+        let index = member.node.state.raft.log.lastIndex.rawValue
         for key in ["a", "b", "c"] { member.put(key, Bytes(repeating: 1, count: Self.cost)) }
         member.settle()
-        #expect(member.node.applier.alarms.hasNoSpace && member.node.raft.log.lastIndex.rawValue == index + 4)
+        #expect(member.node.applier.alarms.hasNoSpace && member.node.state.raft.log.lastIndex.rawValue == index + 4)
     }
 
     @Test func requestsThatAddNoDataAreAccepted() throws {

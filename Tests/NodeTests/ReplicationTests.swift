@@ -107,7 +107,7 @@ import Testing
         cluster.isolate(old)
         let lost = old.put("a", Bytes(text: "lost"))
         cluster.settle()
-        #expect(old.node.raft.role == .leader && !old.hasResponse(lost))
+        #expect(old.node.state.raft.role == .leader && !old.hasResponse(lost))
         try cluster.advance(until: "the other members elect a leader") { cluster in
             cluster.leader.map { $0 !== old } ?? false
         }
@@ -118,7 +118,7 @@ import Testing
         cluster.heal()
         cluster.advance(milliseconds: 500)
         try cluster.expectSameKeys()
-        #expect(old.node.raft.role == .follower && old.node.mvcc.currentRevision == 2)
+        #expect(old.node.state.raft.role == .follower && old.node.mvcc.currentRevision == 2)
         let read = old.range("a")
         cluster.settle()
         #expect(try old.rangeResponse(to: read).kvs.map(\.value) == [Bytes(text: "kept")])

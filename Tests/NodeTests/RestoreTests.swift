@@ -30,11 +30,11 @@ import Testing
         opened.writer.close()
         let member = try TestMember.ready(disk: disk)
         #expect(member.node.memberID == restored.members.members[0].id)
-        #expect(member.node.raft.role == .leader && member.node.mvcc.currentRevision == 6)
+        #expect(member.node.state.raft.role == .leader && member.node.mvcc.currentRevision == 6)
         member.put("later")
         member.commit()
         let again = try open(member.crashed())
-        #expect(again.notes.isEmpty && again.node.raft.configuration == restored.members.confState)
+        #expect(again.notes.isEmpty && again.node.state.raft.configuration == restored.members.confState)
     }
 
     /// The old configuration must not come back with the record of a snapshot that is taken before any other commit.
@@ -57,7 +57,7 @@ import Testing
         let restored = RestoredDirectory(names: ["a", "b", "c"])
         for position in 0..<3 {
             let opened = try open(try restored.disk(from: try source(), position: position))
-            #expect(opened.node.raft.configuration == restored.members.confState)
+            #expect(opened.node.state.raft.configuration == restored.members.confState)
             opened.node.close()
         }
     }
@@ -85,14 +85,14 @@ import Testing
                 .meta, key: MetaKey.confState, value: Bytes(text: "{\"voters\":[7],\"auto_leave\":false}"))
         }
         var message = snapshot
-        message.message.snapshot?.metadata.confState = member.node.raft.configuration
+        message.message.snapshot?.metadata.confState = member.node.state.raft.configuration
         #expect(snapshot.message.snapshot?.metadata.confState.voters == [7])
         member.receive(message)
         member.settle()
         #expect(member.rejections.isEmpty && member.installed == [snapshot.index])
         #expect(member.node.applier.cluster.confState.voters == [member.node.memberID.rawValue])
         let again = try open(member.crashed())
-        #expect(again.node.raft.configuration == member.node.raft.configuration)
+        #expect(again.node.state.raft.configuration == member.node.state.raft.configuration)
     }
 
     /// An older copy of a member's own directory, or a restore from a snapshot into a running cluster.

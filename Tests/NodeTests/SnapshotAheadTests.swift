@@ -73,7 +73,7 @@ import Testing
         member.settle()
         let urls = Set(member.node.applier.cluster.members.flatMap(\.peerURLs).map(\.text))
         #expect((urls == ["http://moved:1", "http://127.0.0.1:1"]) == isSent)
-        #expect(member.node.raft.configuration.learners.count == (isSent ? 1 : 0))
+        #expect(member.node.state.raft.configuration.learners.count == (isSent ? 1 : 0))
         #expect(member.rejections.count == (isSent ? 0 : 1) && !member.node.snapshotInstaller.isInstalling)
     }
 
@@ -121,8 +121,8 @@ import Testing
         let member = try TestMember.ready()
         defer { member.close() }
         var snapshot = try TestSnapshot(ahead: member, write).announced(earlierBy: 2)
-        snapshot.message.term = member.node.raft.term.rawValue
-        snapshot.message.snapshot?.metadata.term = member.node.raft.term.rawValue
+        snapshot.message.term = member.node.state.raft.term.rawValue
+        snapshot.message.snapshot?.metadata.term = member.node.state.raft.term.rawValue
         member.receive(snapshot)
         member.settle()
         #expect(member.rejections.count == 1 && member.installed.isEmpty)

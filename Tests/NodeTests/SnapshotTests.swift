@@ -109,7 +109,7 @@ import Testing
         let directory = SnapshotDirectory(disk: member.disk, path: "/data/member/snap")
         #expect(try directory.snapshotNames().count == 2)
         // The only member of a cluster keeps no applied entries in memory.
-        #expect(member.node.raft.log.compactedIndex == member.node.raft.log.appliedIndex)
+        #expect(member.node.state.raft.log.compactedIndex == member.node.state.raft.log.appliedIndex)
         #expect(try segments(member.disk).count <= 3)
     }
 

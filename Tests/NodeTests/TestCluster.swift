@@ -120,7 +120,7 @@ final class TestCluster {
 
     /// The current leader. If there are several, the one with the highest term.
     var leader: TestMember? {
-        up.filter { $0.node.raft.role == .leader }.max { $0.node.raft.term < $1.node.raft.term }
+        up.filter { $0.node.state.raft.role == .leader }.max { $0.node.state.raft.term < $1.node.state.raft.term }
     }
 
     func theLeader() throws -> TestMember { try #require(leader) }
@@ -394,7 +394,7 @@ final class TestCluster {
     func elect() throws -> TestMember {
         try advance(until: "all members know the leader") { cluster in
             guard let leader = cluster.leader else { return false }
-            return cluster.up.allSatisfy { $0.node.raft.leader == leader.node.memberID }
+            return cluster.up.allSatisfy { $0.node.state.raft.leader == leader.node.memberID }
         }
         return try theLeader()
     }
@@ -402,7 +402,7 @@ final class TestCluster {
     /// Expects that the keys of all running members have the same hash.
     func expectSameKeys() throws {
         settle()
-        let indexes = Set(up.map(\.node.raft.log.appliedIndex))
+        let indexes = Set(up.map(\.node.state.raft.log.appliedIndex))
         #expect(indexes.count == 1)
         let hashes = try up.map { member in
             let token = member.hashKV()

@@ -29,7 +29,7 @@ struct TestSnapshot {
         let response = try future.hashNow()
         (hash, revision) = (response.hash, future.node.mvcc.currentRevision)
         (message, bytes) = try Self.snapshot(of: future.node.store)
-        message.term = future.node.raft.term.rawValue + 1
+        message.term = future.node.state.raft.term.rawValue + 1
         message.to = member.node.memberID.rawValue
         future.close()
     }

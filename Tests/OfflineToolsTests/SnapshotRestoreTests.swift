@@ -48,7 +48,7 @@ import Testing
                 #expect(node.memberID == bootstrap.members.first { $0.name.text == name }?.id)
                 #expect(node.applier.cluster.members == bootstrap.members)
                 #expect(node.applier.cluster.removedMembers.isEmpty)
-                #expect(node.raft.term == Term(1))
+                #expect(node.state.raft.term == Term(1))
             }
         }
     }

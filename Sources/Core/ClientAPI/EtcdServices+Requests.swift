@@ -210,10 +210,10 @@ extension EtcdServices {
         response.dbSize = Int64(node.store.sizeByteCount)
         response.dbSizeInUse = Int64(node.store.sizeInUseByteCount)
         response.dbSizeQuota = settings.quotaByteCount
-        response.leader = node.raft.leader.rawValue
-        response.raftIndex = node.raft.log.committedIndex.rawValue
-        response.raftTerm = node.raft.term.rawValue
-        response.raftAppliedIndex = node.raft.log.appliedIndex.rawValue
+        response.leader = node.state.raft.leader.rawValue
+        response.raftIndex = node.state.raft.log.committedIndex.rawValue
+        response.raftTerm = node.state.raft.term.rawValue
+        response.raftAppliedIndex = node.state.raft.log.appliedIndex.rawValue
         response.isLearner = node.isLearner
         response.storageVersion = Bytes(text: node.applier.cluster.schemaVersion.description)
         var downgrade = DowngradeInfo()

@@ -3,7 +3,7 @@ package import Auth
 package import EtcdMessages
 package import MVCC
 package import Primitives
-package import Raft
+internal import Raft
 package import Store
 
 /// The core of one member. It connects Raft, the log, the store and the clients under the ordering rules.
@@ -129,8 +129,7 @@ package final class Node {
     package var clusterID: ClusterID { state.clusterID }
     package var etcdVersion: EtcdVersion { state.etcdVersion }
     package var measurements: NodeMeasurements { state.measurements }
-    package var raft: Raft { _read { yield state.raft } }
-    /// Parts of `raft` that every call reads. Borrowing `raft` from another module allocates memory.
+    // Other modules read further parts of Raft through `state`. A property here would copy all of Raft for each read.
     package var term: Term { state.raft.term }
     package var appliedIndex: LogIndex { state.raft.log.appliedIndex }
     package var applier: Applier { state.applier }

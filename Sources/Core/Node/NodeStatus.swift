@@ -83,7 +83,7 @@ package struct NodeStatus {
         hasLeader = node.hasLeader
         isLeader = node.state.isLeader
         isLearner = node.isLearner
-        committedIndex = node.raft.log.committedIndex
+        committedIndex = node.state.raft.log.committedIndex
         appliedIndex = node.appliedIndex
         pendingProposalCount = node.proposals.pendingCount
         isInstallingSnapshot = node.snapshotInstaller.isInstalling

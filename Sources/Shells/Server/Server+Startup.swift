@@ -238,7 +238,7 @@ extension Server {
             metadata: [
                 "etcd-version": "\(node.etcdVersion)", "local-member-id": "\(node.memberID)",
                 "cluster-id": "\(node.clusterID)",
-                "applied-index": .stringConvertible(node.raft.log.appliedIndex.rawValue),
+                "applied-index": .stringConvertible(node.state.raft.log.appliedIndex.rawValue),
                 "current-revision": .stringConvertible(node.mvcc.currentRevision), "took": "\(took)",
                 "key-index": "\(node.mvcc.indexOrigin)",
             ])

@@ -102,7 +102,7 @@ struct LogPipeline {
 
     /// Returns the next batch to write; nil if a batch is in flight or nothing needs a sync.
     mutating func takeBatch() -> LogBatch? {
-        guard inFlight == nil, let mark else { return nil }
+        guard let mark, inFlight == nil else { return nil }
         let batch = LogBatch(entries: entries, hardState: hardState, mark: mark, installation: installation)
         inFlight = batch
         heldInFlight = held

@@ -189,7 +189,7 @@ extension Node: MonitoredMember {
 
     package var activeAlarms: [AlarmType] { applier.alarms.alarms.map(\.alarm) }
 
-    package var raftStatus: JSONValue { RaftReport.status(raft) }
+    package var raftStatus: JSONValue { RaftReport.status(state.raft) }
 
     package func probe(isSerializable: Bool, _ token: RequestToken) {
         var request = RangeRequest()

@@ -79,7 +79,7 @@ struct CommittedLog {
     /// The function changes nothing. It is `mutating` so that it accesses the log in place; otherwise the whole log
     /// would be copied.
     mutating func check(_ node: Node) throws(SimulationFailure) {
-        let index = node.raft.log.appliedIndex
+        let index = node.state.raft.log.appliedIndex
         guard index <= lastIndex else {
             throw SimulationFailure("\(node.memberID) applied the unknown entry \(index)")
         }

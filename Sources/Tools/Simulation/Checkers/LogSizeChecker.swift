@@ -15,10 +15,12 @@ struct LogSizeChecker {
 
     mutating func check(_ node: Node) throws(SimulationFailure) {
         let (previous, previousPause) = (last, pausedIndex)
-        last = (node.raft.log.lastIndex, node.raft.log.lastTerm)
-        pausedIndex = node.raft.log.isApplyPaused || node.raft.log.isInstalling ? node.raft.log.appliedIndex : nil
+        last = (node.state.raft.log.lastIndex, node.state.raft.log.lastTerm)
+        pausedIndex =
+            node.state.raft.log.isApplyPaused || node.state.raft.log.isInstalling
+            ? node.state.raft.log.appliedIndex : nil
         guard last.index > previous.index else { return }
-        let log = node.raft.log
+        let log = node.state.raft.log
         let done = max(log.compactedIndex, min(log.appliedIndex, log.syncedIndex))
         guard previous.index > done, log.term(at: previous.index) == previous.term else { return }
         let byteCount = log.entries(after: done, through: previous.index).reduce(0) {
@@ -26,7 +28,7 @@ struct LogSizeChecker {
         }
         let limit = node.settings.maxPendingLogByteCount
         let isViolated =
-            if node.raft.role == .leader {
+            if node.state.raft.role == .leader {
                 byteCount / 2 >= limit
                     && log.entries(after: previous.index, through: last.index).contains {
                         $0.term == node.term.rawValue && $0.request != nil

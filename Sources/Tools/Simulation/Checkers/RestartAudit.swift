@@ -42,7 +42,7 @@ enum RestartAudit {
         let start = log.validSnapshots.last { $0.index <= store.appliedIndex } ?? WALSnapshot()
         try checkOrder(store, log, start)
         // Entries applied after the snapshot may already be missing in memory.
-        let (first, earlierFile) = (node.raft.log.compactedIndex.rawValue, member.storeBeforeStart.take())
+        let (first, earlierFile) = (node.state.raft.log.compactedIndex.rawValue, member.storeBeforeStart.take())
         guard first >= start.index || mayHaveCommitted(past: start, from: earlierFile, settings) else {
             throw SimulationFailure("the log is read from \(first), its snapshot is at \(start.index)")
         }
@@ -92,14 +92,14 @@ enum RestartAudit {
             throw SimulationFailure(
                 "\(id): the store's file went back from \(before.storeIndex) to \(node.store.committedIndex)")
         }
-        let term = node.raft.term
+        let term = node.state.raft.term
         guard term >= before.term else {
             throw SimulationFailure("\(id) went back from term \(before.term) to \(term)")
         }
-        if term == before.term, before.vote != .none, node.raft.vote != before.vote {
+        if term == before.term, before.vote != .none, node.state.raft.vote != before.vote {
             throw SimulationFailure("\(id) forgot its vote for \(before.vote) in term \(term)")
         }
-        let log = node.raft.log
+        let log = node.state.raft.log
         guard let last = before.terms.keys.max() else { return }
         guard max(log.lastIndex, log.compactedIndex) >= LogIndex(last) else {
             throw SimulationFailure("\(id) had synced up to entry \(last), and has them up to \(log.lastIndex)")
@@ -126,8 +126,8 @@ struct RestartChecker {
     /// Compares a member with the first member that was checked at the same applied index.
     mutating func check(_ node: Node) throws(SimulationFailure) {
         // While a received snapshot is being installed, Raft's log starts after the applied index.
-        let index = node.raft.log.appliedIndex
-        guard index >= node.raft.log.compactedIndex else { return }
+        let index = node.state.raft.log.appliedIndex
+        guard index >= node.state.raft.log.compactedIndex else { return }
         guard look(at: node.memberID, index) else { return }
         let hash = Self.hash(of: node)
         guard let first = known[index] else {
@@ -137,7 +137,7 @@ struct RestartChecker {
         guard first.hash == hash else {
             throw SimulationFailure(
                 "after \(index) \(node.memberID) has another configuration or other checkpoints of leases than \(first.member): "
-                    + "\(node.raft.configuration)")
+                    + "\(node.state.raft.configuration)")
         }
     }
 
@@ -159,7 +159,7 @@ struct RestartChecker {
 
     private static func hash(of node: Node) -> UInt64 {
         var hash = TraceHash()
-        let configuration = node.raft.configuration
+        let configuration = node.state.raft.configuration
         for members in [
             configuration.voters, configuration.learners, configuration.votersOutgoing, configuration.learnersNext,
         ] {

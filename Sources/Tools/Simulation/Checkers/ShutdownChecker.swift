@@ -30,13 +30,14 @@ struct ShutdownChecker {
 
     mutating func requested(_ node: Node) {
         guard request == nil else { return }
-        request = (node.now, node.raft.role == .leader ? node.term : nil)
+        request = (node.now, node.state.raft.role == .leader ? node.term : nil)
         lastCheck = node.now
     }
 
     mutating func drainBegan(_ node: Node) {
         drainStart = node.now
-        guard let request, hasSuccessor, !node.isStopped, node.raft.role == .leader, node.term == request.leaderTerm,
+        guard let request, hasSuccessor, !node.isStopped, node.state.raft.role == .leader,
+            node.term == request.leaderTerm,
             node.now - request.time < node.settings.requestTimeoutNanoseconds
         else { return }
         violation = "rejects its clients before it has transferred the leadership"

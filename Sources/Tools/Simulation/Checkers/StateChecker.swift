@@ -29,13 +29,13 @@ struct StateChecker {
 
     /// Compares a member that has just applied entries, if its applied index is a multiple of `interval`.
     mutating func applied(_ node: Node) throws(SimulationFailure) {
-        let index = node.raft.log.appliedIndex.rawValue
+        let index = node.state.raft.log.appliedIndex.rawValue
         if index % Self.interval == 0 { try compare(node) }
     }
 
     /// Compares a member's state with that of another member after the same entry.
     mutating func compare(_ node: Node) throws(SimulationFailure) {
-        let index = node.raft.log.appliedIndex.rawValue
+        let index = node.state.raft.log.appliedIndex.rawValue
         let hash = try Self.hash(of: node)
         guard let other = known[index] else {
             known[index] = Known(hash: hash, member: node.memberID)

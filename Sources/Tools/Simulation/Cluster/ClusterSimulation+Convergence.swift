@@ -74,18 +74,18 @@ extension ClusterSimulation {
         for host in running {
             guard let member = host.member else { return "\(host.name) does not run" }
             guard member.acceptsCalls, !member.shutdown.isRequested else { return "\(host.name) shuts down" }
-            guard member.node.raft.leader != .none else { return "\(host.name) knows no leader" }
-            guard member.node.raft.log.appliedIndex == committed.lastIndex else {
-                return "\(host.name) applied \(member.node.raft.log.appliedIndex) of \(committed.lastIndex)"
+            guard member.node.state.raft.leader != .none else { return "\(host.name) knows no leader" }
+            guard member.node.state.raft.log.appliedIndex == committed.lastIndex else {
+                return "\(host.name) applied \(member.node.state.raft.log.appliedIndex) of \(committed.lastIndex)"
             }
             // A slow disk can delay entries whose clients no longer wait.
-            let last = member.node.raft.log.lastIndex
+            let last = member.node.state.raft.log.lastIndex
             guard last == committed.lastIndex else {
                 return "\(host.name) has entries up to \(last), applied are \(committed.lastIndex)"
             }
             guard !member.node.mvcc.hasPendingCompaction else { return "\(host.name) compacts" }
         }
-        let leaders = running.count { $0.member?.node.raft.role == .leader }
+        let leaders = running.count { $0.member?.node.state.raft.role == .leader }
         return leaders == 1 ? nil : "\(leaders) lead"
     }
 

@@ -65,13 +65,13 @@ extension ClusterSimulation {
     /// The running member that has applied the most entries.
     var newestMember: SimulatedMember? {
         usableHosts.compactMap { hosts[$0].member }.max {
-            $0.node.raft.log.appliedIndex < $1.node.raft.log.appliedIndex
+            $0.node.state.raft.log.appliedIndex < $1.node.state.raft.log.appliedIndex
         }
     }
 
     var leaderIndex: Int? {
         // If several members consider themselves leader, the latest term counts.
-        usableHosts.filter { hosts[$0].member?.node.raft.role == .leader }
+        usableHosts.filter { hosts[$0].member?.node.state.raft.role == .leader }
             .max { hosts[$0].term < hosts[$1].term }
     }
 
@@ -203,7 +203,7 @@ extension ClusterSimulation {
         let id = hosts[index].id.rawValue
         hosts[index].wake(now: now)
         if !member.shutdown.isRequested {
-            member.shutdown.hasSuccessor = member.node.raft.configuration.voters.contains {
+            member.shutdown.hasSuccessor = member.node.state.raft.configuration.voters.contains {
                 connections.contains(Link(from: id, to: $0))
             }
         }

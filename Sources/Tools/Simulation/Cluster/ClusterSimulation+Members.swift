@@ -70,7 +70,7 @@ extension ClusterSimulation {
 
     /// Makes a member that has lost leadership revoke leases as if it were still the leader.
     private func endLeases(_ member: SimulatedMember, _ host: SimulatedHost) {
-        let isLeader = member.node.raft.role == .leader
+        let isLeader = member.node.state.raft.role == .leader
         defer { host.wasLeader = isLeader }
         guard host.wasLeader, !isLeader else { return }
         for id in member.node.applier.leases.leaseIDs {
@@ -118,7 +118,7 @@ extension ClusterSimulation {
         try committed.check(node)
         try restarts.check(node)
         try member.logSize.check(node)
-        if node.raft.role == .leader { try committed.leads(node.memberID, in: node.raft.term) }
+        if node.state.raft.role == .leader { try committed.leads(node.memberID, in: node.state.raft.term) }
         host.schedule(now: now)
         if host.isSleepless { throw SimulationFailure("\(host.name) never sleeps, and does nothing") }
     }
@@ -170,7 +170,7 @@ extension ClusterSimulation {
         let index = LogIndex(entry.index)
         // The applied entries may include a configuration change, so the earlier or the current configuration must have
         // a quorum.
-        let configurations = [host.voters, member.node.raft.configuration.voters]
+        let configurations = [host.voters, member.node.state.raft.configuration.voters]
         for voters in configurations {
             let holders = voters.count { voter in
                 hosts.contains { $0.id.rawValue == voter && $0.isDurable(index, entry.term) }

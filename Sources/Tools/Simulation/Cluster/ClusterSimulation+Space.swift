@@ -22,7 +22,7 @@ extension ClusterSimulation {
     func remedySpace() throws(SimulationFailure) {
         nextRemedy = now + 500_000_000
         guard committed.alarms.hasNoSpace || remedy != nil else { return }
-        guard let index = usableHosts.first(where: { hosts[$0].member?.node.raft.role == .leader }),
+        guard let index = usableHosts.first(where: { hosts[$0].member?.node.state.raft.role == .leader }),
             let member = hosts[index].member
         else { return }
         // If the last recovery did not help for long, the current values are too large.

@@ -13,13 +13,14 @@ extension ClusterSimulation {
     /// Changes a value of one member at the end of a run, and waits until all members report that member as corrupt.
     func spoilValue() throws(SimulationFailure) {
         let running = hosts.indices.filter { hosts[$0].isUp && !hosts[$0].isRemoved }
-        guard running.count > 2, let voters = hosts[running[0]].member?.node.raft.configuration.voters, voters.count > 2
+        guard running.count > 2, let voters = hosts[running[0]].member?.node.state.raft.configuration.voters,
+            voters.count > 2
         else { return }
         // A corrupt leader would consider the other members corrupt, as in etcd, because two hashes do not show which
         // one is right. The other voters must therefore be able to elect a leader alone.
         guard running.count(where: { voters.contains(hosts[$0].id.rawValue) }) - 1 > voters.count / 2 else { return }
         let followers = running.filter {
-            voters.contains(hosts[$0].id.rawValue) && hosts[$0].member?.node.raft.role == .follower
+            voters.contains(hosts[$0].id.rawValue) && hosts[$0].member?.node.state.raft.role == .follower
         }
         guard !followers.isEmpty else { return }
         let victim = followers[chance.below(followers.count)]

@@ -47,7 +47,8 @@ extension ClusterSimulation {
     /// Returns the state of the log for a call to a member that starts now.
     func logStart(at index: Int) -> UserHistory.Start {
         UserHistory.Start(
-            memberIndex: hosts[index].member?.node.raft.log.appliedIndex ?? .zero, clusterIndex: committed.lastIndex)
+            memberIndex: hosts[index].member?.node.state.raft.log.appliedIndex ?? .zero,
+            clusterIndex: committed.lastIndex)
     }
 
     // MARK: Responses
@@ -83,7 +84,7 @@ extension ClusterSimulation {
         of sender: CallSender, _ start: UserHistory.Start, _ host: SimulatedHost, isLinearizable: Bool
     ) -> UserHistory.Call {
         UserHistory.Call(
-            sender: sender, start: start, end: host.member?.node.raft.log.appliedIndex ?? committed.lastIndex,
+            sender: sender, start: start, end: host.member?.node.state.raft.log.appliedIndex ?? committed.lastIndex,
             isLinearizable: isLinearizable, hasSignedToken: settings.signsTokens > 0)
     }
 

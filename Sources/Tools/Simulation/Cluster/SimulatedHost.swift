@@ -157,14 +157,14 @@ final class SimulatedHost {
         expectsStop = disk.hasFaults || disk.capacityByteCount != nil
         // Everything that the member read from its disk is durable.
         durableTerms = [:]
-        let log = member.node.raft.log
+        let log = member.node.state.raft.log
         for entry in log.entries(after: log.compactedIndex, through: log.lastIndex) {
             durableTerms[entry.index] = entry.term
         }
         durableBase = log.compactedIndex
-        (durableTerm, durableVote) = (member.node.raft.term, member.node.raft.vote)
+        (durableTerm, durableVote) = (member.node.state.raft.term, member.node.state.raft.vote)
         busyUntil = [:]
-        voters = member.node.raft.configuration.voters
+        voters = member.node.state.raft.configuration.voters
         schedule(now: now)
     }
 
@@ -179,7 +179,7 @@ final class SimulatedHost {
     /// Records the end of the process or of the machine. `disk` contains the remaining data.
     func crashed(leaving disk: SimulatedDisk) {
         if let member {
-            lastVoters = member.node.raft.knownVoters
+            lastVoters = member.node.state.raft.knownVoters
             memory = DurableMemory(
                 base: durableBase, terms: durableTerms,
                 storeIndex: max(memory.storeIndex, member.node.store.committedIndex), term: durableTerm,
@@ -207,7 +207,7 @@ final class SimulatedHost {
     }
 
     /// The member's term; zero if it is not running.
-    var term: Term { member?.node.raft.term ?? .zero }
+    var term: Term { member?.node.state.raft.term ?? .zero }
 
     // MARK: Time
 
@@ -355,8 +355,8 @@ final class SimulatedHost {
     func schedule(now: UInt64) {
         guard let member else { return }
         let node = member.node
-        durableBase = max(durableBase, node.raft.log.compactedIndex)
-        voters = node.raft.configuration.voters
+        durableBase = max(durableBase, node.state.raft.log.compactedIndex)
+        voters = node.state.raft.configuration.voters
         for position in completionTimes.indices where completionTimes[position] == Self.idle {
             guard let actor = SimulatedMember.Actor(rawValue: position), member.isRunnable(actor) else { continue }
             schedule(actor, now: now)
@@ -393,7 +393,8 @@ final class SimulatedHost {
 
     /// Checks that a sole voter could restart alone once it has confirmed a removal.
     func checkConfirmedRemoval(of removed: MemberID) throws(SimulationFailure) {
-        guard member?.node.raft.configuration.voters == [id.rawValue], let latestRemoval, latestRemoval.id == removed,
+        guard member?.node.state.raft.configuration.voters == [id.rawValue], let latestRemoval,
+            latestRemoval.id == removed,
             latestRemoval.index > durableCommitIndex
         else { return }
         throw SimulationFailure(
@@ -419,7 +420,7 @@ final class SimulatedHost {
 
     /// The voters of each configuration that the member uses or has in its log. If it is down, this is the state at its
     /// end.
-    var knownVoters: [[UInt64]] { member?.node.raft.knownVoters ?? lastVoters }
+    var knownVoters: [[UInt64]] { member?.node.state.raft.knownVoters ?? lastVoters }
 
     /// Returns whether an entry is durable on the disk, in the log or in a snapshot.
     func isDurable(_ index: LogIndex, _ term: UInt64) -> Bool {

@@ -49,7 +49,7 @@ extension SimulatedMember {
 
     /// Checks the large messages and the events that the clients have not read.
     func checkUnreadMessages() throws(SimulationFailure) {
-        try transport.unread.check(maxByteCount: node.settings.responses.maxByteCount)
+        try transport.unread.check(maxByteCount: settings.responses.maxByteCount)
         guard node.watches.isWithinLimits else { throw SimulationFailure("events from history exceed their limit") }
     }
 

@@ -20,7 +20,7 @@ internal import Synchronization
 final class SimulatedMember {
     let disk: SimulatedDisk
     let clock: SimulatedClock
-    private let settings: NodeSettings
+    let settings: NodeSettings
     private let replica: Replica
     /// Only read, by checkers and for the choice of faults. All input passes through `replica`.
     let node: Node
@@ -99,7 +99,7 @@ final class SimulatedMember {
             throw .store(error)
         }
         // The entries applied while opening the member are reported too.
-        let log = node.raft.log
+        let log = node.state.raft.log
         appliedEntries = Array(log.entries(after: log.compactedIndex, through: log.appliedIndex))
         replica.start(in: self)
         takeEffects()
@@ -300,9 +300,9 @@ final class SimulatedMember {
     /// Records the lease revocations and transactions that the member proposed outside of a call. Only a leader does
     /// this.
     private func noteOwnProposals(after index: LogIndex) {
-        guard node.raft.role == .leader else { return }
-        guard index >= node.raft.log.compactedIndex, index < node.raft.log.lastIndex else { return }
-        let log = node.raft.log
+        guard node.state.raft.role == .leader else { return }
+        guard index >= node.state.raft.log.compactedIndex, index < node.state.raft.log.lastIndex else { return }
+        let log = node.state.raft.log
         for entry in log.entries(after: index, through: log.lastIndex) {
             switch (try? InternalRaftRequest(decoding: entry.data ?? []))?.operation {
             case .leaseRevoke(let revoke):
@@ -316,10 +316,10 @@ final class SimulatedMember {
     /// Records the entries applied in this round. They are either still in the log or in `waiting`, the log's entries
     /// before the round.
     private func noteApplied(after index: LogIndex, waiting: [RaftEntry]) {
-        let last = node.raft.log.appliedIndex.rawValue
+        let last = node.state.raft.log.appliedIndex.rawValue
         guard last > index.rawValue else { return }
         appliedEntries += waiting.prefix { $0.index <= last }
-        let log = node.raft.log
+        let log = node.state.raft.log
         let noted = max(index.rawValue + UInt64(waiting.count), log.compactedIndex.rawValue)
         guard noted < last else { return }
         appliedEntries += log.entries(after: LogIndex(noted), through: LogIndex(last))
@@ -350,9 +350,11 @@ final class SimulatedMember {
     private func takeNodeEffects() {
         guard isRunning else { return }
         // While a snapshot is being installed, the log starts after the applied index.
-        let (applied, last) = (max(node.raft.log.appliedIndex, node.raft.log.compactedIndex), node.raft.log.lastIndex)
+        let (applied, last) = (
+            max(node.state.raft.log.appliedIndex, node.state.raft.log.compactedIndex), node.state.raft.log.lastIndex
+        )
         // The entries are copied: a retained slice would cause the next append to copy the whole log.
-        let waiting = applied < last ? Array(node.raft.log.entries(after: applied, through: last)) : []
+        let waiting = applied < last ? Array(node.state.raft.log.entries(after: applied, through: last)) : []
         replica.step(in: self)
         noteOwnProposals(after: last)
         noteApplied(after: applied, waiting: waiting)
@@ -363,7 +365,7 @@ extension SimulatedMember: ReplicaEnvironment {
     func run(_ job: LogJob) {
         switch job {
         case .batch(let batch):
-            let canary = node.raft.role == .leader ? Canary.leadersCommitEarly : Canary.followersRespondEarly
+            let canary = node.state.raft.role == .leader ? Canary.leadersCommitEarly : Canary.followersRespondEarly
             logJobs.append((job, isReported: !canary.isChosen))
             if canary.isChosen { complete(.logWritten(through: batch.lastIndex, LogTiming())) }
         case .snapshotRecord:

@@ -159,12 +159,12 @@ final class InstallationRun {
     }
 
     private func describe(_ index: Int) -> String {
-        members[index].map { "\($0.node.raft.log.appliedIndex)" } ?? "no entry"
+        members[index].map { "\($0.node.state.raft.log.appliedIndex)" } ?? "no entry"
     }
 
     private var isCaughtUp: Bool {
         guard let sender = members[0], let receiver = members[1] else { return false }
-        return receiver.node.raft.log.appliedIndex == sender.node.raft.log.appliedIndex
+        return receiver.node.state.raft.log.appliedIndex == sender.node.state.raft.log.appliedIndex
     }
 
     private var isIdle: Bool { packets.isEmpty && members.allSatisfy { $0?.runnableActors.isEmpty ?? true } }
