@@ -40,7 +40,7 @@ func modules() -> [Target] {
         program("martletutl", uses: "OfflineTools GRPCCore Configuration ArgumentParser"),
 
         // The simulator and the benchmark, which are not part of the server
-        tool("SimulatedPlatform", uses: "Environment"),
+        tool("SimulatedPlatform", uses: "Environment", adding: [optimized]),
         tool("Simulation", uses: "Configuration SimulatedPlatform"),
         program("martlet-sim", layer: "Tools", uses: "Simulation ArgumentParser"),
         program("martlet-bench", layer: "Tools", uses: "GRPCCore ArgumentParser"),
@@ -105,9 +105,11 @@ func testSupport() -> [Target] {
     [
         .target(name: "AllocationCounting", path: "Tests/AllocationCounting"),
         .target(
-            name: "RawSockets", dependencies: ["Primitives"], path: "Tests/RawSockets", swiftSettings: testSettings),
+            name: "RawSockets", dependencies: ["Primitives"], path: "Tests/RawSockets",
+            swiftSettings: testSettings + [optimized]),
         .target(
-            name: "GoldenData", dependencies: ["Primitives"], path: "Tests/GoldenData", swiftSettings: testSettings),
+            name: "GoldenData", dependencies: ["Primitives"], path: "Tests/GoldenData",
+            swiftSettings: testSettings + [optimized]),
         .target(
             name: "FuzzedConfiguration", dependencies: dependencies(serverProgramDependencies),
             path: "Tests/FuzzedConfiguration", exclude: ["Program/main.swift"], swiftSettings: settings),
@@ -144,6 +146,10 @@ let packagesOfModules = [
 /// build.
 let fuzzing = SwiftSetting.unsafeFlags(["-O", "-gline-tables-only", "-sanitize=fuzzer"], .when(traits: ["Fuzzing"]))
 
+/// For utilities in which the unit tests would spend a fifth of their time. The tested code keeps all checks of a debug
+/// build.
+let optimized = SwiftSetting.unsafeFlags(["-O"], .when(configuration: .debug))
+
 let testSettings: [SwiftSetting] = [
     .swiftLanguageMode(.v6),
     .enableUpcomingFeature("ExistentialAny"),
@@ -158,7 +164,9 @@ let settings: [SwiftSetting] =
         // Checks of exclusive access take 4 to 6 % of a call's CPU time. The simulator and the tests keep them.
         .unsafeFlags(
             ["-cross-module-optimization", "-enforce-exclusivity=unchecked"], .when(configuration: .release)),
-        .unsafeFlags(["-enforce-exclusivity=checked"], .when(traits: ["Simulation"])),
+        // Each process of the simulator runs our code on one thread, and needs no atomic reference counts.
+        .unsafeFlags(
+            ["-enforce-exclusivity=checked", "-Xfrontend", "-assume-single-threaded"], .when(traits: ["Simulation"])),
         fuzzing,
     ]
 
@@ -242,7 +250,12 @@ func module(_ name: String, layer: String, uses names: String, embeds: [Resource
 
 func base(_ name: String, uses names: String) -> Target { module(name, layer: "Base", uses: names) }
 func core(_ name: String, uses names: String) -> Target { module(name, layer: "Core", uses: names) }
-func tool(_ name: String, uses names: String) -> Target { module(name, layer: "Tools", uses: names) }
+
+func tool(_ name: String, uses names: String, adding more: [SwiftSetting] = []) -> Target {
+    let target = module(name, layer: "Tools", uses: names)
+    target.swiftSettings = settings + more
+    return target
+}
 
 func shell(_ name: String, uses names: String, embeds: [Resource]? = nil) -> Target {
     module(name, layer: "Shells", uses: names, embeds: embeds)
