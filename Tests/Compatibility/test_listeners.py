@@ -43,6 +43,8 @@ def test_clients_exhaust_the_descriptors(kind: str) -> None:
                 check(f"{kind} connections: the {port} port serves {path}", not problem, problem)
             problem = established.rejection("KV/Put", key=b"k")
             check(f"{kind} connections: an established client continues", not problem, problem)
+            problem = failure(server.endpoint, "/version", source="127.0.0.2")
+            check(f"{kind} connections: a client at another address can connect, unlike with etcd", not problem, problem)
         problem = wait_until(lambda: len(os.listdir(f"/proc/{server.process.pid}/fd")) < 100, PATIENCE) and put_failure(server.endpoint)
         check(f"{kind} connections: clients can connect after the flood", problem == "", problem or "the descriptors are still open")
 

@@ -9,17 +9,37 @@ import Testing
     ])
     func descriptorsAreReserved(kind: DescriptorBudget.Kind, limit: Int32, firstReserved: Int32) throws {
         let budget = try DescriptorBudget(kind, limit: limit)
-        #expect(budget.admit(firstReserved - 1))
-        #expect(!budget.admit(firstReserved))
+        #expect(budget.admit(firstReserved - 1, from: 1) == .admitted)
+        #expect(budget.admit(firstReserved, from: 1) == .exhausted)
     }
 
     @Test func peersAndProbesHaveAShare() throws {
         #expect(try DescriptorBudget(.peers, limit: 1024).measureRoom() == 512)
         let budget = try DescriptorBudget(.probes, limit: 1024)
-        #expect(!budget.admit(1023))
-        #expect((0..<200).count { _ in budget.admit(0) } == 128)
-        budget.release()
+        #expect(budget.admit(1023, from: 1) == .exhausted)
+        #expect((0..<200).count { budget.admit(0, from: $0) == .admitted } == 128)
+        budget.release(from: 0)
         #expect(budget.measureRoom() == 1)
+    }
+
+    @Test(arguments: [(DescriptorBudget.Kind.clients, 61_440), (.probes, 8192)], [1, 10, 100])
+    func largeNetworksLeaveRoomForOthers(port: (kind: DescriptorBudget.Kind, size: Int), networkCount: UInt64) throws {
+        let budget = try DescriptorBudget(port.kind, limit: 65_536)
+        var count: Int32 = 0
+        while budget.admit(count, from: UInt64(count) % networkCount) == .admitted { count += 1 }
+        #expect(budget.admit(count, from: UInt64(count) % networkCount) == .aboveShare)
+        #expect(Int(count) >= port.size * 16 / 17)
+        #expect(budget.admit(count, from: networkCount) == .admitted)
+    }
+
+    @Test func aNetworkAboveItsShareReplacesItsOwnSilentConnection() throws {
+        let port = try TestPort(budget: .withRoom(for: 17))
+        let clients = try (0..<17).map { _ in try port.connect() }
+        try clients[0].waitForEnd()
+        let servers = try clients[1...].map { try port.accept($0) }
+        try port.connect().waitForEnd()
+        for server in servers { server.connection.close() }
+        try port.accept(port.connect())
     }
 
     @Test func aLowLimitIsAnError() {

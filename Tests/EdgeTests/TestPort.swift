@@ -80,15 +80,14 @@ extension DescriptorBudget {
     /// Returns a budget that admits a number of connections, independently of the descriptors of other tests.
     static func withRoom(for count: Int) throws -> DescriptorBudget {
         let budget = try DescriptorBudget(.probes, limit: 1 << 17)
-        for _ in count..<budget.maxCount { _ = budget.admit(0) }
+        for number in count..<budget.maxCount { _ = budget.admit(0, from: 1 << 40 + UInt64(number)) }
         return budget
     }
 
-    /// Returns the number of further connections that the budget admits.
+    /// Returns the number of further connections that the budget admits from new networks.
     func measureRoom() -> Int {
-        var count = 0
-        while admit(0) { count += 1 }
-        for _ in 0..<count { release() }
-        return count
+        let networks = ((1 << 50)..<UInt64.max).prefix { admit(0, from: $0) == .admitted }
+        for network in networks { release(from: network) }
+        return networks.count
     }
 }

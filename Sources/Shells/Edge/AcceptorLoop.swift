@@ -118,17 +118,20 @@ final class AcceptorLoop {
     }
 
     private func admit(_ accepted: Int32, _ services: PortServices) {
+        let origin = ConnectionOrigin(SocketName(of: accepted, isRemote: true))
         var descriptor = accepted
-        if !budget.admit(accepted) {
-            // A connection that has not sent a request yields its descriptor.
+        if case let decision = budget.admit(accepted, from: origin.network), decision != .admitted {
+            // A connection that has not sent a request yields its descriptor, but not from a small to a large network.
             defer { _ = close(accepted) }
-            guard let first = arrivals.first else { return }
+            guard let first = arrivals.first,
+                decision == .exhausted || first.network == origin.network || arrivals.hasCrowd
+            else { return }
             drop(first)
             descriptor = fcntl(accepted, F_DUPFD_CLOEXEC, 0)
             guard descriptor >= 0 else { return }
-            guard budget.admit(descriptor) else { return _ = close(descriptor) }
+            guard budget.admit(descriptor, from: origin.network) == .admitted else { return _ = close(descriptor) }
         }
-        let arrival = Arrival(number: nextNumber, Connection(descriptor, budget: budget), services)
+        let arrival = Arrival(number: nextNumber, Connection(descriptor, origin: origin, budget: budget), services)
         nextNumber += 1
         guard arrival.connection.attach(to: poller, { [self] in advance(arrival) }) else { return }
         arrivals.append(arrival, number: arrival.number, from: arrival.network)

@@ -50,7 +50,9 @@ package final class Connection: @unchecked Sendable {
         var descriptors: [Int32] = [-1, -1]
         guard unsafe socketpair(AF_UNIX, SocketOptions.type, 0, &descriptors) == 0 else { return nil }
         let ends = descriptors.compactMap { descriptor -> Connection? in
-            guard client?.budget?.admit(descriptor) != false else {
+            if let client, let budget = client.budget,
+                budget.admit(descriptor, from: client.origin.network) != .admitted
+            {
                 _ = Glibc.close(descriptor)
                 return nil
             }
@@ -149,7 +151,7 @@ package final class Connection: @unchecked Sendable {
         }
         detach()
         _ = Glibc.close(socket.descriptor)
-        budget?.release()
+        budget?.release(from: origin.network)
     }
 }
 

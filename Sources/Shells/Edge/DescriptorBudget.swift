@@ -1,4 +1,5 @@
 internal import Glibc
+internal import Primitives
 internal import Synchronization
 
 /// The file descriptors that the connections of one kind may use, so that no single kind excludes the others or the
@@ -14,12 +15,25 @@ internal import Synchronization
 /// | peers, at most half ─────────────────────────────────────────────>|           |
 /// | files and other outgoing connections ────────────────────────────────────────>|
 /// ```
+///
+/// A network may have at most 16 times as many connections as are still free (dynamic thresholds; Choudhury and Hahne,
+/// 1998). It therefore leaves room for other networks, even if its connections wait long for their turns.
 package final class DescriptorBudget: Sendable {
     /// The users of a port.
     package enum Kind: Sendable {
         case clients, peers, probes
     }
 
+    /// The decision about a new connection. Unless it is admitted, it must be closed.
+    enum Decision {
+        case admitted
+        /// The remaining descriptors are left for smaller networks.
+        case aboveShare
+        case exhausted
+    }
+
+    /// The number of connections that a network may have for each free descriptor.
+    private static let shareFactor = 16
     /// The reserve of etcd (etcd v3.6 `server/embed/etcd.go`). With a high limit, it is a sixteenth.
     private static let minReserve: Int32 = 150
 
@@ -29,7 +43,8 @@ package final class DescriptorBudget: Sendable {
     /// The lowest descriptor that the connections may not use.
     let maxDescriptor: Int32
     let maxCount: Int
-    private let count = Atomic(0)
+    /// The number of all connections, and that of each network with any.
+    private let counts = Mutex((all: 0, networks: [UInt64: Int]()))
 
     /// - Parameter limit: The limit of open files; nil for that of the process.
     package init(_ kind: Kind, limit: Int32? = nil) throws(NetworkError) {
@@ -62,13 +77,25 @@ package final class DescriptorBudget: Sendable {
         return Int32(clamping: limits.rlim_cur)
     }
 
-    /// Counts the descriptor of a new connection. Returns false if the connection must be closed.
-    func admit(_ descriptor: Int32) -> Bool {
-        guard descriptor < maxDescriptor else { return false }
-        if count.add(1, ordering: .relaxed).newValue <= maxCount { return true }
-        release()
-        return false
+    /// Counts the descriptor of a new connection, if there is room for it.
+    ///
+    /// - Parameter network: The client's `ConnectionOrigin.network`.
+    func admit(_ descriptor: Int32, from network: UInt64) -> Decision {
+        counts.withLock { counts in
+            let freeCount = min(Int(maxDescriptor - descriptor), maxCount - counts.all)
+            guard freeCount > 0 else { return .exhausted }
+            guard counts.networks[network, default: 0] < Self.shareFactor * freeCount else { return .aboveShare }
+            counts.all += 1
+            counts.networks[network, default: 0] += 1
+            return .admitted
+        }
     }
 
-    func release() { count.subtract(1, ordering: .relaxed) }
+    func release(from network: UInt64) {
+        counts.withLock { counts in
+            guard let count = counts.networks[network] else { unreachable("only admitted connections are released") }
+            counts.all -= 1
+            counts.networks[network] = count > 1 ? count - 1 : nil
+        }
+    }
 }
