@@ -27,9 +27,22 @@ import Testing
         loop.execute { loop.execute(order.task("later")) }
         loop.execute(order.task("a2"))
         turns.eventLoop(for: 2).execute(order.task("b"))
-        turns.afterEarlierTasks(order.task("action"))
+        turns.afterEarlierTasks(waitingNanoseconds: 3_600_000_000_000, order.task("action"))
         poller.close()
         let names = order.names.withLock { $0 }
         #expect(Set(names.prefix(3)) == ["a1", "a2", "b"] && names.dropFirst(3) == ["action", "later"])
+    }
+
+    @Test func lateTasksFollowAnActionInTheirOrder() throws {
+        let (poller, order) = (try Poller(), Order())
+        let turns = NetworkTurns(on: poller)
+        let loop = turns.eventLoop(for: 1)
+        turns.afterEarlierTasks(waitingNanoseconds: 0) {
+            order.task("action")()
+            loop.execute(order.task("later"))
+        }
+        for name in ["a1", "a2"] { loop.execute(order.task(name)) }
+        poller.close()
+        #expect(order.names.withLock { $0 } == ["action", "a1", "a2", "later"])
     }
 }

@@ -21,12 +21,15 @@ package final class NetworkTurns: Sendable {
     /// - Parameter network: The client's `ConnectionOrigin.network`.
     package func eventLoop(for network: UInt64) -> any EventLoop { NetworkLoop(turns: self, network: network) }
 
-    /// Runs an action on the poller, after all earlier tasks.
-    package func afterEarlierTasks(_ action: @escaping Task) {
+    /// Runs an action on the poller, after the earlier tasks. Those that have not started within a time follow it.
+    package func afterEarlierTasks(waitingNanoseconds: UInt64, _ action: @escaping Task) {
         poller.enqueue { [self] in
-            let earlier = state.withLock { state in (0..<state.tasks.count).compactMap { _ in state.tasks.next() } }
-            for task in earlier { task() }
+            let end = Poller.time() + waitingNanoseconds
+            var earlier = state.withLock { state in (0..<state.tasks.count).compactMap { _ in state.tasks.next() } }[
+                ...]
+            while Poller.time() < end, let task = earlier.popFirst() { task() }
             action()
+            for task in earlier { task() }
         }
     }
 

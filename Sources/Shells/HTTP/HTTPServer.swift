@@ -1,6 +1,7 @@
 package import Edge
 package import NIOCore
 internal import NIOHTTP1
+internal import Synchronization
 
 /// Limits of a server for its clients.
 package struct HTTPServerSettings: Sendable {
@@ -50,6 +51,10 @@ package struct HTTPServerSettings: Sendable {
 /// It takes connections from acceptors and from the HTTP/2 filter (`sink`). Each connection belongs to an `HTTPPort`,
 /// which decides how to handle the requests. The server never blocks its thread.
 package final class HTTPServer: Sendable {
+    /// Time in nanoseconds for which each step of the shutdown waits for earlier work. A flood can leave minutes of it.
+    private static let shutdownWaitNanoseconds: UInt64 = 500_000_000
+
+    private let isStopping = Atomic(false)
     private let settings: HTTPServerSettings
     let turns: NetworkTurns
     private let table: HTTPConnectionTable
@@ -78,6 +83,7 @@ package final class HTTPServer: Sendable {
             guard speaking == .http1 || servesHTTP2 else { return connection.close() }
             let eventLoop = server.turns.eventLoop(for: connection.origin.network)
             eventLoop.execute {
+                guard !server.isStopping.load(ordering: .relaxed) else { return connection.close() }
                 let channel = ConnectionChannel(
                     connection, on: server.turns.poller, eventLoop: eventLoop,
                     maxUnsentByteCount: server.settings.maxUnsentByteCount, allowsHalfClosure: true)
@@ -132,10 +138,7 @@ package final class HTTPServer: Sendable {
     /// Closes idle connections. Other connections are closed after their current response. Call this after the
     /// acceptors have stopped.
     package func beginDrain() {
-        // Runs on the server's thread, after connections that were accepted earlier are registered.
-        turns.afterEarlierTasks { [table] in
-            for channel in table.channels { channel.pipeline.fireUserInboundEventTriggered(HTTPConnection.Drain()) }
-        }
+        stopChannels { $0.pipeline.fireUserInboundEventTriggered(HTTPConnection.Drain()) }
     }
 
     /// Whether all connections are closed.
@@ -144,8 +147,14 @@ package final class HTTPServer: Sendable {
     /// Closes all connections in the next poll, or when the poller closes. Afterwards, no connection may be passed to
     /// the server.
     package func close() {
-        turns.afterEarlierTasks { [table] in
-            for channel in table.channels { channel.close(promise: nil) }
+        stopChannels { $0.close(promise: nil) }
+    }
+
+    /// Runs on the server's thread, after connections that were accepted earlier are registered. Late ones are closed.
+    private func stopChannels(_ stop: @escaping @Sendable (any Channel) -> Void) {
+        turns.afterEarlierTasks(waitingNanoseconds: Self.shutdownWaitNanoseconds) { [self] in
+            isStopping.store(true, ordering: .relaxed)
+            table.channels.forEach(stop)
         }
     }
 }
