@@ -28,6 +28,17 @@ def test_extreme_numbers(server):
     check("numbers with extreme exponents are rejected", statuses == {400}, statuses)
 
 
+def test_array_in_a_quoted_number():
+    """The escapes hide the values from their limit. White space is the measure."""
+    def peak_megabytes(escape: str) -> int:
+        with Server(flags=["--max-request-bytes", str(16 << 20)]) as server, HTTPClient(server.endpoint, timeout=60) as client:
+            assert client.request("POST", "/v3/kv/range", '{"limit":"[' + f"0{escape}" * 4_000_000 + '0]"}')[0] == 400
+            return server.memory("VmHWM") >> 20
+
+    array, text = peak_megabytes("\\u002c"), peak_megabytes("\\u0020")
+    check("the array needs no more memory than other text", array < text + 32, (array, text))
+
+
 def test_combining_marks(server):
     """Each request would take an hour if the member compared its text as it arrived."""
     marks = "a" + "\u0301\u0323" * 300_000

@@ -109,8 +109,10 @@ package struct RequestEncoder {
         case (.unsigned64, .number(let text)): bits = JSONInteger.parse(text, as: UInt64.self)
         case (.unsigned32, .number(let text)): bits = JSONInteger.parse(text, as: UInt32.self).map { UInt64($0) }
         case (.signed64, .string(let text)), (.unsigned64, .string(let text)), (.unsigned32, .string(let text)):
-            // A string may contain any JSON number without surrounding white space.
-            guard case .number(let number)? = try? JSONValue.parse(text), number.utf8.count == text.count else {
+            // A string may contain any JSON number without surrounding white space. An array here would evade the
+            // limit on values.
+            guard case .number(let number)? = try? JSONValue.parse(text, maxDepth: 0), number.utf8.count == text.count
+            else {
                 throw .invalid(value, field)
             }
             return try self.number(.number(number), field)
