@@ -63,6 +63,22 @@ def test_regional_indicators():
     check("a host of regional indicators costs about as much as others", indicators < 8 * faces, (indicators, faces))
 
 
+@pytest.mark.parametrize("name", ["Connection", "Cookie"])
+def test_long_fields_outside_ascii(server, name):
+    """Swift normalizes each such character to compare it with a separator."""
+    def cpu_seconds(text: str) -> float:
+        start = server.cpu_seconds()
+        for _ in range(20):
+            with socket.create_connection(server.endpoint.split(":"), 60) as connection:
+                connection.sendall(("GET /v3/watch HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: upgrade\r\nSec-WebSocket-Version: 13\r\n"
+                                    f"Sec-WebSocket-Key: a\r\n{name}: {text * 15_000}\r\n\r\n").encode())
+                assert connection.makefile("rb").readline().startswith(b"HTTP/1.1 101")
+        return server.cpu_seconds() - start
+
+    other, ascii = cpu_seconds("\u0f73a"), cpu_seconds("aaaa")
+    check("the field costs less than three times as much as in ASCII", other < 3 * ascii, (other, ascii))
+
+
 def test_request_after_an_upgrade(server):
     upgrade = "GET /v3/watch HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n"
     for field, expected in (("", b"HTTP/1.1 501"), ("Connection: upgrade\r\n", b"")):

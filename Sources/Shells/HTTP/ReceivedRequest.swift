@@ -69,10 +69,15 @@ extension HTTPRequestHead {
     }
 
     /// The head with texts that can be compared in linear time. The target and the names of fields are ASCII.
+    ///
+    /// In a long head, each byte outside ASCII becomes a question mark. Swift needs a microsecond per byte to search
+    /// such text, and no field that a port uses contains it.
     var streamSafe: HTTPRequestHead {
-        HTTPRequestHead(
+        func ascii(_ text: String) -> String { Bytes(text.utf8).map { $0 < 0x80 ? $0 : UInt8(ascii: "?") }.text }
+        let isLong = excessByteCount > 0
+        return HTTPRequestHead(
             version: version, method: method, uri: uri,
-            headers: HTTPHeaders(headers.map { ($0.name, $0.value.streamSafe) }))
+            headers: HTTPHeaders(headers.map { ($0.name, isLong ? ascii($0.value) : $0.value.streamSafe) }))
     }
 }
 
