@@ -79,6 +79,25 @@ def test_long_fields_outside_ascii(server, name):
     check("the field costs less than three times as much as in ASCII", other < 3 * ascii, (other, ascii))
 
 
+def test_connection_that_is_reset_before_it_is_accepted():
+    """Such a connection has no address. It would use the share of local clients, and appear as one in the audit log."""
+    body = json.dumps({"key": b64(b"k")})
+    with Server() as server, server.client() as client:
+        server.process.send_signal(signal.SIGSTOP)
+        try:
+            assert os.WIFSTOPPED(os.waitpid(server.process.pid, os.WUNTRACED)[1])
+            for _ in range(20):
+                with socket.create_connection(server.endpoint.split(":"), 10) as connection:
+                    connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+                    connection.sendall(f"POST /v3/kv/put HTTP/1.1\r\nHost: x\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
+        finally:
+            server.process.send_signal(signal.SIGCONT)
+        with HTTPClient(server.endpoint) as http:
+            assert http.request("POST", "/v3/kv/put", body)[0] == 200
+        versions = [record["version"] for record in client.call("KV/Range", key=b"k")["kvs"]]
+    check("only the later put is executed", versions == [1], versions)
+
+
 def test_request_after_an_upgrade(server):
     upgrade = "GET /v3/watch HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n"
     for field, expected in (("", b"HTTP/1.1 501"), ("Connection: upgrade\r\n", b"")):

@@ -118,13 +118,16 @@ final class AcceptorLoop {
     }
 
     private func admit(_ accepted: Int32, _ services: PortServices) {
-        let origin = ConnectionOrigin(SocketName(of: accepted, isRemote: true))
+        let name = SocketName(of: accepted, isRemote: true)
+        // A connection that was reset has no address. Its input would count as that of a local client.
+        guard name.family != AF_UNSPEC else { return _ = close(accepted) }
+        let origin = ConnectionOrigin(name)
         var descriptor = accepted
         if case let decision = budget.admit(accepted, from: origin.network), decision != .admitted {
             // A connection that has not sent a request yields its descriptor, but not from a small to a large network.
             defer { _ = close(accepted) }
             guard let first = arrivals.first,
-                decision == .exhausted || first.network == origin.network || arrivals.hasCrowd
+                decision == .exhausted || budget.count(of: first.network) >= budget.count(of: origin.network)
             else { return }
             drop(first)
             descriptor = fcntl(accepted, F_DUPFD_CLOEXEC, 0)

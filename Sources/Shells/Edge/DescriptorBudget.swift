@@ -17,7 +17,8 @@ internal import Synchronization
 /// ```
 ///
 /// A network may have at most 16 times as many connections as are still free (dynamic thresholds; Choudhury and Hahne,
-/// 1998). It therefore leaves room for other networks, even if its connections wait long for their turns.
+/// 1998). It therefore leaves room for others, even if its connections wait long for their turns. A few networks
+/// together can still use all descriptors.
 package final class DescriptorBudget: Sendable {
     /// The users of a port.
     package enum Kind: Sendable {
@@ -90,6 +91,8 @@ package final class DescriptorBudget: Sendable {
             return .admitted
         }
     }
+
+    func count(of network: UInt64) -> Int { counts.withLock { $0.networks[network, default: 0] } }
 
     func release(from network: UInt64) {
         counts.withLock { counts in
