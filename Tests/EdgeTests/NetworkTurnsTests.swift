@@ -19,7 +19,7 @@ import Testing
         #expect(order.names.withLock { $0 } == ["a1", "poller", "a2", "a3"])
     }
 
-    @Test func anActionFollowsTheEarlierTasksOfAllNetworks() throws {
+    @Test func anActionFollowsTheTasksOfAllNetworks() throws {
         let (poller, order) = (try Poller(), Order())
         let turns = NetworkTurns(on: poller)
         let loop = turns.eventLoop(for: 1)
@@ -27,22 +27,18 @@ import Testing
         loop.execute { loop.execute(order.task("later")) }
         loop.execute(order.task("a2"))
         turns.eventLoop(for: 2).execute(order.task("b"))
-        turns.afterEarlierTasks(waitingNanoseconds: 3_600_000_000_000, order.task("action"))
+        turns.whenIdle(orAt: .max, order.task("action"))
         poller.close()
         let names = order.names.withLock { $0 }
-        #expect(Set(names.prefix(3)) == ["a1", "a2", "b"] && names.dropFirst(3) == ["action", "later"])
+        #expect(Set(names.prefix(4)) == ["a1", "a2", "b", "later"] && names.dropFirst(4) == ["action"])
     }
 
-    @Test func lateTasksFollowAnActionInTheirOrder() throws {
+    @Test func anActionDoesNotWaitBeyondItsDeadline() throws {
         let (poller, order) = (try Poller(), Order())
         let turns = NetworkTurns(on: poller)
-        let loop = turns.eventLoop(for: 1)
-        turns.afterEarlierTasks(waitingNanoseconds: 0) {
-            order.task("action")()
-            loop.execute(order.task("later"))
-        }
-        for name in ["a1", "a2"] { loop.execute(order.task(name)) }
+        for name in ["a1", "a2", "a3"] { turns.eventLoop(for: 1).execute(order.task(name)) }
+        turns.whenIdle(orAt: 0, order.task("action"))
         poller.close()
-        #expect(order.names.withLock { $0 } == ["action", "a1", "a2", "later"])
+        #expect(order.names.withLock { $0 } == ["a1", "action", "a2", "a3"])
     }
 }

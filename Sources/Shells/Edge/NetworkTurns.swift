@@ -21,15 +21,13 @@ package final class NetworkTurns: Sendable {
     /// - Parameter network: The client's `ConnectionOrigin.network`.
     package func eventLoop(for network: UInt64) -> any EventLoop { NetworkLoop(turns: self, network: network) }
 
-    /// Runs an action on the poller, after the earlier tasks. Those that have not started within a time follow it.
-    package func afterEarlierTasks(waitingNanoseconds: UInt64, _ action: @escaping Task) {
+    /// Runs an action on the poller as soon as no task waits, or at a deadline.
+    ///
+    /// - Parameter deadline: A value of `Poller.time()`.
+    package func whenIdle(orAt deadline: UInt64, _ action: @escaping Task) {
         poller.enqueue { [self] in
-            let end = Poller.time() + waitingNanoseconds
-            var earlier = state.withLock { state in (0..<state.tasks.count).compactMap { _ in state.tasks.next() } }[
-                ...]
-            while Poller.time() < end, let task = earlier.popFirst() { task() }
-            action()
-            for task in earlier { task() }
+            let isDue = state.withLock { $0.tasks.isEmpty } || Poller.time() >= deadline
+            if isDue { action() } else { whenIdle(orAt: deadline, action) }
         }
     }
 

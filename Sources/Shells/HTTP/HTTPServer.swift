@@ -144,7 +144,7 @@ package final class HTTPServer: Sendable {
     /// Whether all connections are closed.
     package var isDrained: Bool { table.isEmpty }
 
-    /// Closes all connections in the next poll, or when the poller closes. Afterwards, no connection may be passed to
+    /// Closes all connections in a later poll, or when the poller closes. Afterwards, no connection may be passed to
     /// the server.
     package func close() {
         stopChannels { $0.close(promise: nil) }
@@ -152,7 +152,7 @@ package final class HTTPServer: Sendable {
 
     /// Runs on the server's thread, after connections that were accepted earlier are registered. Late ones are closed.
     private func stopChannels(_ stop: @escaping @Sendable (any Channel) -> Void) {
-        turns.afterEarlierTasks(waitingNanoseconds: Self.shutdownWaitNanoseconds) { [self] in
+        turns.whenIdle(orAt: Poller.time() + Self.shutdownWaitNanoseconds) { [self] in
             isStopping.store(true, ordering: .relaxed)
             table.channels.forEach(stop)
         }
