@@ -14,6 +14,7 @@ import pytest
 from support.certificates import Authority, context
 from support.checks import check
 from support.cluster import Cluster, Location, Settings
+from support.http_client import HTTPClient
 from support.servers import MARTLETUTL, SERVER, Server, free_port, wait_until
 
 
@@ -23,6 +24,19 @@ def test_the_limit_of_open_files_is_raised():
     with server:
         soft, hard = resource.prlimit(server.process.pid, resource.RLIMIT_NOFILE)
     check("the soft limit is the hard one", soft == hard, (soft, hard))
+
+
+def test_small_stacks(tmp_path):
+    result = subprocess.run(["prlimit", f"--stack={256 << 10}", SERVER], cwd=tmp_path, capture_output=True, text=True, timeout=20, check=False)
+    check("the member does not start with 256 KiB", result.returncode == 1 and "ulimit -s" in result.stderr, result.stderr)
+    server = Server()
+    server.command[:0] = ["prlimit", f"--stack={1 << 20}"]
+    with server, HTTPClient(server.endpoint) as client:
+        def status(depth: int) -> int:
+            return client.request("POST", "/v3/kv/txn", '{"success":[{"request_txn":' * depth + '{"success":[{"request_put":{"key":"YQ=="}}]}' + "}]}" * depth)[0]
+
+        statuses = [status(depth) for depth in range(1, 400)]
+    check("1 MiB suffices for all depths up to the limit", statuses[0] == 200 and statuses[-1] == 400, statuses)
 
 
 def test_signals_without_a_meaning_are_ignored():

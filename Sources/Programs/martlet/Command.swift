@@ -99,6 +99,7 @@ enum Command {
                 level: note.isWarning ? .warning : .info, "\(note.message)",
                 metadata: note.fields.mapValues { .string($0) })
         }
+        try StackLimit.check()
         if configuration.locksMemory { try MemoryLock.lock() }
         let socket = ProcessEnvironment.variables["NOTIFY_SOCKET"]
         do throws(ServerError) {

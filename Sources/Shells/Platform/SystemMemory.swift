@@ -117,3 +117,21 @@ package enum MemoryLock {
         return capabilities & 1 << capability != 0
     }
 }
+
+/// The limit of the main thread's stack, which is also the size of all other stacks.
+package enum StackLimit {
+    /// The limit does not suffice for all requests.
+    package struct TooLow: Error, CustomStringConvertible {
+        package var description: String { "the stack limit (ulimit -s) must be at least \(minByteCount >> 10) KiB" }
+    }
+
+    /// A size in bytes. Nested transactions have overflowed a quarter of it.
+    private static let minByteCount: UInt = 1 << 20
+
+    /// Checks that no request can overflow a stack. Unlike those of Go, the stacks cannot grow.
+    package static func check() throws(TooLow) {
+        var limit = rlimit()
+        guard unsafe getrlimit(__rlimit_resource_t(RLIMIT_STACK.rawValue), &limit) == 0 else { return }
+        if limit.rlim_cur < minByteCount { throw TooLow() }
+    }
+}
