@@ -157,7 +157,7 @@ import Testing
             (networkCount: 1, network: 0, now: 9, isAdmitted: false),
             (networkCount: 1, network: 0, now: 10, isAdmitted: true),
             (networkCount: 1, network: 100, now: 9, isAdmitted: true),
-            // Each connection has its own network.
+            // All connections belong to different networks.
             (networkCount: 64, network: 100, now: 9, isAdmitted: false),
         ] as [(Int, UInt64, UInt64, Bool)])
     func aFurtherStreamReplacesOnlyOldConnectionsAndThoseOfCrowds(
