@@ -174,7 +174,8 @@ def test_deep_transactions(members):
         return data
 
     def send(member, key):
-        return members.clients[member].unary("/etcdserverpb.KV/Txn", deep(put(key)), metadata=(("token", members.tokens["alice"]),))[1]
+        # etcd needs about 4 s of CPU time for this call even without Martlet, most of it after the apply.
+        return members.clients[member].unary("/etcdserverpb.KV/Txn", deep(put(key)), timeout=120, metadata=(("token", members.tokens["alice"]),))[1]
 
     before = members.states()[0][0]
     text, states = send(1, b"a-deep"), members.states()
