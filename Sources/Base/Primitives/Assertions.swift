@@ -8,12 +8,16 @@ package func assertAlways(
     file: StaticString = #file,
     line: UInt = #line
 ) {
-    if !condition() {
-        preconditionFailure("broken invariant: \(message())", file: file, line: line)
-    }
+    if !condition() { terminate("broken invariant", message(), file: file, line: line) }
 }
 
 /// Terminates the process at a point that the program logic should never reach.
 package func unreachable(_ message: String, file: StaticString = #file, line: UInt = #line) -> Never {
-    preconditionFailure("unreachable: \(message)", file: file, line: line)
+    terminate("unreachable", message, file: file, line: line)
+}
+
+/// Writes the reason to standard error, which `preconditionFailure` omits in optimized builds, and traps.
+@usableFromInline @inline(never)
+func terminate(_ kind: StaticString, _ message: String, file: StaticString, line: UInt) -> Never {
+    fatalError("\(kind): \(message)", file: file, line: line)
 }
