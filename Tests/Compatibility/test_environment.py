@@ -26,17 +26,37 @@ def test_the_limit_of_open_files_is_raised():
     check("the soft limit is the hard one", soft == hard, (soft, hard))
 
 
-def test_small_stacks(tmp_path):
-    result = subprocess.run(["prlimit", f"--stack={256 << 10}", SERVER], cwd=tmp_path, capture_output=True, text=True, timeout=20, check=False)
-    check("the member does not start with 256 KiB", result.returncode == 1 and "ulimit -s" in result.stderr, result.stderr)
+@pytest.mark.parametrize("kibibytes", [128, 1024, 1 << 30])
+def test_stack_limits(kibibytes):
     server = Server()
-    server.command[:0] = ["prlimit", f"--stack={1 << 20}"]
+    server.command[:0] = ["prlimit", f"--stack={kibibytes << 10}"]
     with server, HTTPClient(server.endpoint) as client:
         def status(depth: int) -> int:
             return client.request("POST", "/v3/kv/txn", '{"success":[{"request_txn":' * depth + '{"success":[{"request_put":{"key":"YQ=="}}]}' + "}]}" * depth)[0]
 
         statuses = [status(depth) for depth in range(1, 400)]
-    check("1 MiB suffices for all depths up to the limit", statuses[0] == 200 and statuses[-1] == 400, statuses)
+        check("no depth of a transaction overflows a stack", statuses[0] == 200 and statuses[-1] == 400, statuses)
+        server.process.terminate()
+        check("SIGTERM starts a shutdown", server.process.wait(30) == 0 and "received signal" in server.log_tail(20_000), server.log_tail())
+
+
+def test_the_limit_of_threads(tmp_path):
+    library, limit, log = tmp_path / "refuse.so", tmp_path / "limit", tmp_path / "member.log"
+    subprocess.run(["clang", "-shared", "-fPIC", "-o", library, os.path.join(os.path.dirname(__file__), "support", "refuse_threads.c")], check=True)
+    preloaded = ["env", f"LD_PRELOAD={library}", f"REFUSE_THREADS={limit}"]
+    pair, port = Authority(str(tmp_path)).issue("server"), free_port()
+    server = Server(flags=["--cert-file", pair[0], "--key-file", pair[1], "--listen-metrics-urls", f"https://127.0.0.1:{port}", "--log-level=debug",
+                           "--log-outputs", str(log), "--enable-log-rotation", "--log-rotation-config-json", '{"maxsize": 1, "compress": true}'])
+    server.command[:0] = preloaded
+    with server, server.client() as client:
+        limit.touch()
+        with socket.create_connection(("127.0.0.1", port), timeout=30) as stranger, contextlib.suppress(ConnectionResetError):
+            stranger.sendall(b"not TLS")
+            stranger.recv(1)
+        check("the log is rotated", wait_until(lambda: client.call("KV/Put", key=b"k" * 1000) and list(tmp_path.glob("member-*.log")), interval=0))
+        check("the member shuts down", server.stop() == 0, server.log_tail())
+    result = subprocess.run([*preloaded, SERVER], cwd=tmp_path, capture_output=True, text=True, timeout=30, check=False)
+    check("a failed start names its reason", result.returncode != 0 and "failed to create a thread" in result.stderr, result.stderr)
 
 
 def test_signals_without_a_meaning_are_ignored():

@@ -99,7 +99,6 @@ enum Command {
                 level: note.isWarning ? .warning : .info, "\(note.message)",
                 metadata: note.fields.mapValues { .string($0) })
         }
-        try StackLimit.check()
         if configuration.locksMemory { try MemoryLock.lock() }
         let socket = ProcessEnvironment.variables["NOTIFY_SOCKET"]
         do throws(ServerError) {
@@ -120,10 +119,11 @@ enum Command {
     /// Ends the process after ten seconds, if it still waits for a thread. A blocked disk, a stalled log or an
     /// expensive job must not keep a stopped member alive. Every acknowledged write is in the WAL.
     private static func limitExit(code: Int32, _ log: Logger) {
-        startThread(name: "exit") {
+        // At the limit of threads, the shutdown continues without a deadline.
+        _ = createThread(name: "exit") {
             Pause.sleep(nanoseconds: 9_000_000_000)
             // The log itself may be blocked.
-            startThread(name: "exit-log") { log.warning("exiting without waiting for the remaining threads") }
+            _ = createThread(name: "exit-log") { log.warning("exiting without waiting for the remaining threads") }
             Pause.sleep(nanoseconds: 1_000_000_000)
             _exit(code)
         }

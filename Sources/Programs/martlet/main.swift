@@ -7,4 +7,4 @@ guard let arguments = ProcessArguments.values else {
     StandardStream.error.write("martlet: the command-line arguments are unavailable\n")
     exit(2)
 }
-exit(Command.run(arguments, environment: ProcessEnvironment.variables))
+Stacks.run { [arguments] in Command.run(arguments, environment: ProcessEnvironment.variables) }

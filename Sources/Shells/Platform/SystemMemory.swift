@@ -1,5 +1,6 @@
 internal import CPlatform
 internal import Glibc
+internal import Primitives
 internal import Synchronization
 
 /// The memory that this process can use.
@@ -118,20 +119,32 @@ package enum MemoryLock {
     }
 }
 
-/// The limit of the main thread's stack, which is also the size of all other stacks.
-package enum StackLimit {
-    /// The limit does not suffice for all requests.
-    package struct TooLow: Error, CustomStringConvertible {
-        package var description: String { "the stack limit (ulimit -s) must be at least \(minByteCount >> 10) KiB" }
-    }
-
-    /// A size in bytes. Nested transactions have overflowed a quarter of it.
+/// The stacks of the process. Unlike those of Go, they cannot grow, and depend on the stack limit (`ulimit -s`).
+package enum Stacks {
+    /// The lowest sufficient limit, in bytes. Nested transactions have overflowed a quarter of it.
     private static let minByteCount: UInt = 1 << 20
+    /// The usual limit, in bytes.
+    private static let usualByteCount = 8 << 20
 
-    /// Checks that no request can overflow a stack. Unlike those of Go, the stacks cannot grow.
-    package static func check() throws(TooLow) {
+    /// Runs a program with stacks that no request can overflow, and exits with its result. Call this on the main
+    /// thread, before other threads start.
+    package static func run(_ program: @escaping @Sendable () -> Int32) -> Never {
+        // The default is the limit, which can also be too large to be mapped.
+        let error = martlet_set_default_stack_size(usualByteCount)
+        assertAlways(error == 0, "failed to set the size of stacks: \(SystemError.text(error))")
         var limit = rlimit()
-        guard unsafe getrlimit(__rlimit_resource_t(RLIMIT_STACK.rawValue), &limit) == 0 else { return }
-        if limit.rlim_cur < minByteCount { throw TooLow() }
+        _ = unsafe getrlimit(__rlimit_resource_t(RLIMIT_STACK.rawValue), &limit)
+        if limit.rlim_cur >= minByteCount { exit(program()) }
+
+        // Another thread replaces the main thread, and receives its signals.
+        var (all, previous) = (sigset_t(), sigset_t())
+        unsafe sigfillset(&all)
+        unsafe pthread_sigmask(SIG_SETMASK, &all, &previous)
+        startThread(name: "main") { [previous] in
+            var mask = previous
+            unsafe pthread_sigmask(SIG_SETMASK, &mask, nil)
+            exit(program())
+        }
+        while true { pause() }
     }
 }

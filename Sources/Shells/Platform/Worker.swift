@@ -23,6 +23,11 @@ package final class Worker<Job: Sendable>: @unchecked Sendable {
         startThread(name: name) { [self] in serve(makeRunner()) }
     }
 
+    /// Starts the thread like `init(name:makeRunner:)`, but returns nil if the system refuses it.
+    package init?(ifPossible name: String, makeRunner: @escaping @Sendable () -> (Job, _ isIdle: Bool) -> Void) {
+        guard createThread(name: name, { [self] in serve(makeRunner()) }) == 0 else { return nil }
+    }
+
     /// Submits a job. After `stop`, jobs are discarded.
     package func submit(_ job: Job) {
         monitor.withLock {
@@ -124,7 +129,7 @@ final class Monitor: @unchecked Sendable {
     }
 }
 
-/// Starts a detached thread that runs `body`.
+/// Starts a detached thread that runs `body`. A failure terminates the process, so use `createThread` after the start.
 ///
 /// - Parameter name: the name shown by debuggers and `ps`. It is truncated to 15 bytes.
 package func startThread(name: String, _ body: @escaping @Sendable () -> Void) {

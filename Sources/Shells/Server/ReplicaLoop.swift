@@ -217,7 +217,8 @@ final class ReplicaLoop {
     private func checkCertificates(_ now: UInt64) {
         nextCertificateCheck = now &+ Self.certificateCheckNanoseconds
         let (certificates, logger, time) = (certificates, logger, clock.unixNanoseconds() / 1_000_000_000)
-        startThread(name: "certificates") { certificates.logExpirations(unixSeconds: time, logger) }
+        // At the limit of threads, the warnings wait for the next check.
+        _ = createThread(name: "certificates") { certificates.logExpirations(unixSeconds: time, logger) }
     }
 
     private func beginDrain() {

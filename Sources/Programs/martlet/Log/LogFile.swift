@@ -94,7 +94,8 @@ final class LogFile: @unchecked Sendable {
         descriptor = next
         byteCount = Self.byteCount(of: next)
         guard rotation.compresses else { return rotated.cleanUp() }
-        if compressor == nil { compressor = Worker(name: "log-compressor") { { logs, _ in logs.cleanUp() } } }
+        // At the limit of threads, the files wait for the next rotation.
+        if compressor == nil { compressor = Worker(ifPossible: "log-compressor") { { logs, _ in logs.cleanUp() } } }
         compressor?.submit(rotated)
     }
 }
