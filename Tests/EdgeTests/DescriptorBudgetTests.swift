@@ -42,6 +42,25 @@ import Testing
         try port.accept(port.connect())
     }
 
+    @Test func aNetworkAboveItsShareDoesNotReplaceASmallOne() throws {
+        let port = try TestPort(budget: .withRoom(for: 35))
+        let servers = try (0..<32).map { _ in try port.accept(port.connect()) }
+        let silent = try port.connect(from: "127.0.0.2")
+        let last = try port.accept(port.connect())
+        try port.connect().waitForEnd()
+        try port.accept(silent)
+        withExtendedLifetime((servers, last)) {}
+    }
+
+    @Test func silentConnectionsOfOtherNetworksDoNotExcludeALargeOne() throws {
+        let port = try TestPort(budget: .withRoom(for: 40))
+        let servers = try (0..<20).map { _ in try port.accept(port.connect()) }
+        let silent = try (0..<20).map { try port.connect(from: "127.0.0.\(2 + $0)") }
+        try port.accept(port.connect())
+        try silent[0].waitForEnd()
+        withExtendedLifetime((servers, silent)) {}
+    }
+
     @Test func aLowLimitIsAnError() {
         #expect(throws: NetworkError.descriptorLimitTooLow(150)) { try DescriptorBudget(.clients, limit: 150) }
     }

@@ -45,9 +45,11 @@ final class TestPort {
     deinit { acceptor.close() }
 
     /// Connects to the port, with TLS if there is a context.
-    func connect(_ tls: TestTLS? = nil, host: String = "127.0.0.1") throws -> TestEnd {
+    func connect(_ tls: TestTLS? = nil, host: String = "127.0.0.1", from source: String? = nil) throws -> TestEnd {
+        var settings = Dialer.Settings.patient(tls)
+        settings.localHost = source
         let url = "\(tls == nil ? "http" : "https")://\(ListenAddress(host: host, port: port))"
-        return TestEnd(try dial(url, .patient(tls), on: acceptor.poller).get(), on: poller)
+        return TestEnd(try dial(url, settings, on: acceptor.poller).get(), on: poller)
     }
 
     /// Sends a request, and returns the server's end of the connection.

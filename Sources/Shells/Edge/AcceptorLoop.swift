@@ -123,7 +123,9 @@ final class AcceptorLoop {
         guard name.family != AF_UNSPEC else { return _ = close(accepted) }
         let origin = ConnectionOrigin(name)
         var descriptor = accepted
-        if case let decision = budget.admit(accepted, from: origin.network), decision != .admitted {
+        let yieldingCount = arrivals.count - arrivals.count(of: origin.network)
+        let decision = budget.admit(accepted, from: origin.network, yieldingCount: yieldingCount)
+        if decision != .admitted {
             // A connection that has not sent a request yields its descriptor, but not from a small to a large network.
             defer { _ = close(accepted) }
             guard let first = arrivals.first,
@@ -132,7 +134,9 @@ final class AcceptorLoop {
             drop(first)
             descriptor = fcntl(accepted, F_DUPFD_CLOEXEC, 0)
             guard descriptor >= 0 else { return }
-            guard budget.admit(descriptor, from: origin.network) == .admitted else { return _ = close(descriptor) }
+            guard budget.admit(descriptor, from: origin.network, yieldingCount: yieldingCount) == .admitted else {
+                return _ = close(descriptor)
+            }
         }
         let arrival = Arrival(number: nextNumber, Connection(descriptor, origin: origin, budget: budget), services)
         nextNumber += 1

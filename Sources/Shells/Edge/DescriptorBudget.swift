@@ -17,7 +17,7 @@ internal import Synchronization
 /// ```
 ///
 /// A network may have at most 16 times as many connections as are still free (dynamic thresholds; Choudhury and Hahne,
-/// 1998). It therefore leaves room for others, even if its connections wait long for their turns. A few networks
+/// 1998). It therefore leaves room for others, even if its connections wait long for their turns. Two networks
 /// together can still use all descriptors.
 package final class DescriptorBudget: Sendable {
     /// The users of a port.
@@ -80,12 +80,16 @@ package final class DescriptorBudget: Sendable {
 
     /// Counts the descriptor of a new connection, if there is room for it.
     ///
-    /// - Parameter network: The client's `ConnectionOrigin.network`.
-    func admit(_ descriptor: Int32, from network: UInt64) -> Decision {
+    /// - Parameters:
+    ///   - network: The client's `ConnectionOrigin.network`.
+    ///   - yieldingCount: The connections of other networks that would yield their descriptors. They do not reduce the
+    ///     network's share.
+    func admit(_ descriptor: Int32, from network: UInt64, yieldingCount: Int = 0) -> Decision {
         counts.withLock { counts in
             let freeCount = min(Int(maxDescriptor - descriptor), maxCount - counts.all)
             guard freeCount > 0 else { return .exhausted }
-            guard counts.networks[network, default: 0] < Self.shareFactor * freeCount else { return .aboveShare }
+            let share = Self.shareFactor * (freeCount + yieldingCount)
+            guard counts.networks[network, default: 0] < share else { return .aboveShare }
             counts.all += 1
             counts.networks[network, default: 0] += 1
             return .admitted
