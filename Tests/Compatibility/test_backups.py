@@ -3,6 +3,7 @@ import datetime
 import json
 import os
 import random
+import shutil
 import subprocess
 import threading
 import time
@@ -106,6 +107,17 @@ def test_the_command_receives_all_files_and_damage_is_found(tmp_path):
         path.write_bytes(intact)
     for target in ("2020-01-01T00:00:00Z", "2026-02-30T00:00:00Z", "yesterday", "99"):
         assert run(MARTLETUTL, "backup", *restoring(remote, target, tmp_path / "new"))[0] == 1 and not (tmp_path / "new" / "member").exists()
+
+
+def test_backups_leave_space_for_the_member(tmp_path):
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=16m", "small", tmp_path], check=True)
+    with Server(flags=["--backup-dir", tmp_path, "--backup-interval", "100ms"]) as server, server.client() as client:
+        for _ in range(20):
+            wait_until(lambda: server.metric("martlet_backup_revision") == revision(client) or server.metric("martlet_backup_failures_total"))
+            client.call("KV/Put", key=b"k", value=bytes(1 << 20))
+        assert any("must keep 4194304 bytes free" in record.get("error", "") for record in log_records(server.log))
+        assert shutil.disk_usage(tmp_path).free > 3 << 20
+    subprocess.run(["umount", tmp_path], check=True)
 
 
 def test_a_follower_that_receives_a_snapshot(tmp_path):

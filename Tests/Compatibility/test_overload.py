@@ -41,7 +41,7 @@ def test_other_users_keep_their_share(front_ends, monkeypatch):
             assert b"\x0a\x01z" in reader.unary(RANGE, b"\x0a\x01z", metadata=[("token", token)])[2]
 
 
-def test_large_denied_requests_do_not_reach_the_log():
+def test_denied_requests_that_are_large_or_anonymous_do_not_reach_the_log():
     with Server(flags=["--bcrypt-cost", "4"]) as server, server.client() as client:
         client.call("Auth/UserAdd", name=b"root", password=b"r")
         client.call("Auth/UserGrantRole", user=b"root", role=b"root")
@@ -53,6 +53,7 @@ def test_large_denied_requests_do_not_reach_the_log():
         request = encode("etcdserverpb.PutRequest", {"key": b"k" * 20_000})
         for path in ("/v3lockpb.Lock/Unlock", "/etcdserverpb.KV/Put", "/etcdserverpb.Auth/RoleDelete"):
             assert "user name is empty" in client.unary(path, request)[1]
+            assert "user name is empty" in client.unary(path, encode("etcdserverpb.PutRequest", {"key": b"k"}))[1]
             assert "permission denied" in client.unary(path, request, metadata=guest)[1]
         assert server.metric("etcd_server_proposals_committed_total") == before
 

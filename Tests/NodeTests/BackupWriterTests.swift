@@ -48,6 +48,14 @@ import Testing
         #expect(try append(7...7))
     }
 
+    @Test func aQuarterOfASmallDiskStaysFree() throws {
+        disk.capacityByteCount = disk.usedByteCount * 5 / 4
+        #expect(throws: BackupError.self) { try append(6...6) }
+        #expect(throws: BackupError.self) { try writer.start(store.openSnapshot(), state(6)) }
+        disk.capacityByteCount = disk.usedByteCount * 2
+        #expect(try append(6...6))
+    }
+
     @Test func aSecondMemberCannotUseTheDirectory() {
         #expect(throws: DiskError.self) {
             try BackupWriter(disk: disk, directory: "/backups").start(store.openSnapshot(), state(9))

@@ -15,6 +15,8 @@ package protocol Disk: AnyObject, Sendable {
     func list(_ directory: String) throws(DiskError) -> [String]
     /// Returns the status of a file or directory; nil if the path does not exist. Follows symbolic links.
     func status(_ path: String) throws(DiskError) -> DiskEntryStatus?
+    /// Returns the size and the free space of the file system that contains a directory.
+    func space(of directory: String) throws(DiskError) -> DiskSpace
     /// Renames a file or directory. Replaces an existing file with the new name. Durable only after `syncDirectory`.
     func rename(_ source: String, to target: String) throws(DiskError)
     /// Removes a file. Throws `DiskError.Kind.isDirectory` for a directory. Durable only after `syncDirectory`.
@@ -34,6 +36,19 @@ package enum DiskOpenMode: Sendable {
     case create
     /// Read and write access; fails if the file exists.
     case createNew
+}
+
+/// The space of a file system.
+package struct DiskSpace: Sendable {
+    /// The size in bytes; 0 if the file system has none or does not report it.
+    package var byteCount: Int
+    /// The bytes that an unprivileged process can still use.
+    package var freeByteCount: Int
+
+    package init(byteCount: Int, freeByteCount: Int) {
+        self.byteCount = byteCount
+        self.freeByteCount = freeByteCount
+    }
 }
 
 /// The status of a file or directory.

@@ -74,6 +74,18 @@ package final class RealDisk: Disk {
             permissions: UInt16(truncatingIfNeeded: status.st_mode & 0o7777))
     }
 
+    package func space(of directory: String) throws(DiskError) -> DiskSpace {
+        var status = statvfs()
+        if retryingInterrupts({ unsafe statvfs(directory, &status) }) == -1 {
+            throw DiskError.last("statvfs", directory)
+        }
+        func byteCount(_ blockCount: fsblkcnt_t) -> Int {
+            let (product, isTooLarge) = blockCount.multipliedReportingOverflow(by: status.f_frsize)
+            return isTooLarge ? .max : Int(clamping: product)
+        }
+        return DiskSpace(byteCount: byteCount(status.f_blocks), freeByteCount: byteCount(status.f_bavail))
+    }
+
     package func rename(_ source: String, to target: String) throws(DiskError) {
         if unsafe Glibc.rename(source, target) == -1 { throw DiskError.last("rename", source) }
     }

@@ -61,6 +61,13 @@ extension SimulatedDisk {
         }
     }
 
+    package func space(of directory: String) throws(DiskError) -> DiskSpace {
+        trace(directory)
+        try beginWhole(.status, path: directory)
+        let byteCount = capacityByteCount ?? 0
+        return DiskSpace(byteCount: byteCount, freeByteCount: max(0, byteCount - usedByteCount))
+    }
+
     package func rename(_ source: String, to target: String) throws(DiskError) {
         trace(source)
         trace(target)

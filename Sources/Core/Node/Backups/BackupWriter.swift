@@ -5,6 +5,9 @@ package import Store
 
 /// Writes the backups of one member. Only one thread may use it. After an error or a crash, any call can be repeated.
 package final class BackupWriter {
+    /// The bytes that stay free, because the member may use the same file system. A small one keeps a quarter.
+    private static let maxReserveByteCount = 1 << 30
+
     private let disk: any Disk
     private let directory: String
     private var lock: (any DiskFile)?
@@ -106,6 +109,7 @@ package final class BackupWriter {
         try replace(manifest.fileName, in: path) { file in
             try contents { chunk in
                 if isCancelled() { throw BackupError("the member is stopping") }
+                try checkSpace(byteCount: chunk.count)
                 try file.write(chunk, at: manifest.byteCount)
                 // One large sync would delay those of the log, if it is on the same disk.
                 try file.sync()
@@ -116,6 +120,15 @@ package final class BackupWriter {
         manifest.digest = digest.take()?.finish().hexadecimal ?? ""
         try replace(manifest.name, in: path) { try $0.write(manifest.encoded, at: 0) }
         return manifest
+    }
+
+    private func checkSpace(byteCount: Int) throws {
+        // A file system that does not report its space can still store backups.
+        guard let space = try? disk.space(of: directory), space.byteCount > 0 else { return }
+        let reserve = min(Self.maxReserveByteCount, space.byteCount / 4)
+        if space.freeByteCount - byteCount < reserve {
+            throw BackupError("the file system of \(directory) must keep \(reserve) bytes free")
+        }
     }
 
     private func replace(_ name: String, in path: String, _ write: (any DiskFile) throws -> Void) throws {

@@ -102,7 +102,10 @@ package final class ClientProposals {
         do throws(EtcdError) {
             let credentials = try state.applier.auth.credentials(of: sender)
             if let error = state.applier.disputedRejection(of: operation, credentials) { return error }
-            if proposal.payload.count > Self.maxUncheckedByteCount || proposals.pendingCount > Self.maxUncheckedCount {
+            // The backups keep every entry, so no request without a user may stay unchecked.
+            if credentials.username.isEmpty || proposal.payload.count > Self.maxUncheckedByteCount
+                || proposals.pendingCount > Self.maxUncheckedCount
+            {
                 try state.check(.operation(operation), sender)
             }
             guard let error = sizeRejection(of: operation), isPermitted(operation, sender) else { return nil }
