@@ -55,7 +55,25 @@ def test_denied_requests_that_are_large_or_anonymous_do_not_reach_the_log():
             assert "user name is empty" in client.unary(path, request)[1]
             assert "user name is empty" in client.unary(path, encode("etcdserverpb.PutRequest", {"key": b"k"}))[1]
             assert "permission denied" in client.unary(path, request, metadata=guest)[1]
+        assert "user name is empty" in client.rejection("KV/Txn", success=[{"request_txn": {}}])
         assert server.metric("etcd_server_proposals_committed_total") == before
+
+
+def test_denied_transactions_that_wait_for_a_quorum_count_with_their_decoded_size():
+    with Cluster(["martlet"] * 2, Settings(election=5000, flags=["--bcrypt-cost=4", "--max-txn-ops=10001"])) as cluster, cluster.leader().client() as client:
+        follower = cluster.followers()[0]
+        for name in (b"root", b"guest"):
+            client.call("Auth/UserAdd", name=name, password=name)
+        client.call("Auth/UserGrantRole", user=b"root", role=b"root")
+        client.call("Auth/AuthEnable")
+        guest = [("token", client.call("Auth/Authenticate", name=b"guest", password=b"guest")["token"].decode())]
+        # 70 kB, and about ten times as much once it is decoded.
+        request = encode("etcdserverpb.TxnRequest", {"success": [{"request_put": {"key": b"k"}}], "failure": [{"request_range": {"key": b"k"}}] * 10_000})
+        follower.pause()
+        calls = [client.channel.unary_unary("/etcdserverpb.KV/Txn").future(request, 60, guest) for _ in range(50)]
+        first = wait_until(lambda: next((call for call in calls if call.done()), None))
+        follower.resume()
+        assert first.details() == "etcdserver: too many requests"
 
 
 def test_a_follower_that_is_behind_checks_current_permissions():

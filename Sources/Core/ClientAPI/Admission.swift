@@ -380,15 +380,3 @@ extension EtcdServices {
         return compared + max(sum(request.success), sum(request.failure))
     }
 }
-
-extension TxnRequest {
-    /// Memory in bytes of the compares and operations, including nested ones, without their keys and values.
-    var structureByteCount: Int {
-        func sum(_ operations: [RequestOp]) -> Int {
-            operations.reduce(operations.count * MemoryLayout<RequestOp>.stride) { total, operation in
-                if case .txn(let nested) = operation.request { total + nested.structureByteCount } else { total }
-            }
-        }
-        return compare.count * MemoryLayout<Compare>.stride + sum(success) + sum(failure)
-    }
-}

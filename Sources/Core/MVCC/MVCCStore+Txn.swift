@@ -279,6 +279,16 @@ extension TxnRequest {
         return success.contains(where: lists) || failure.contains(where: lists)
     }
 
+    /// Memory in bytes of the compares and operations, including nested ones, without their keys and values.
+    package var structureByteCount: Int {
+        func sum(_ operations: [RequestOp]) -> Int {
+            operations.reduce(operations.count * MemoryLayout<RequestOp>.stride) { total, operation in
+                if case .txn(let nested) = operation.request { total + nested.structureByteCount } else { total }
+            }
+        }
+        return compare.count * MemoryLayout<Compare>.stride + sum(success) + sum(failure)
+    }
+
     /// Returns the bytes of the stored records that the larger branch writes again with `ignore_value`.
     ///
     /// - Parameter recordByteCount: Returns the length of a key's record.

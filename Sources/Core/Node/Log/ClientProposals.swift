@@ -46,7 +46,7 @@ package final class ClientProposals {
         else { return proposals.propose(proposal, from: sender, token) }
         guard waitingByteCount < Self.maxWaitingByteCount else { return state.reject(token, .tooManyRequests) }
         // This member may be behind: another one may have disarmed the alarm, granted the permission or changed keys.
-        let byteCount = proposal.payload.count + PendingProposals.overheadByteCount
+        let byteCount = Self.memoryByteCount(of: operation, proposal)
         waitingByteCount += byteCount
         reads.afterCommittedEntries(deadline: state.requestDeadline) { [unowned self] result in
             waitingByteCount -= byteCount
@@ -56,6 +56,12 @@ package final class ClientProposals {
             }
             state.reject(token, error)
         }
+    }
+
+    /// Returns the memory in bytes of a waiting request, which is kept both encoded and decoded.
+    private static func memoryByteCount(of operation: RaftOperation, _ proposal: Proposal) -> Int {
+        let structureByteCount = if case .txn(let request) = operation { request.structureByteCount } else { 0 }
+        return 2 * proposal.payload.count + structureByteCount + PendingProposals.overheadByteCount
     }
 
     /// Returns true if the response to a permitted write would not fit. The client then knows that nothing has changed.
@@ -102,8 +108,10 @@ package final class ClientProposals {
         do throws(EtcdError) {
             let credentials = try state.applier.auth.credentials(of: sender)
             if let error = state.applier.disputedRejection(of: operation, credentials) { return error }
-            // The backups keep every entry, so no request without a user may stay unchecked.
-            if credentials.username.isEmpty || proposal.payload.count > Self.maxUncheckedByteCount
+            // The backups keep every entry, so a stranger may create none, not even a transaction without keys.
+            let isStranger = state.applier.auth.isEnabled && credentials.username.isEmpty
+            if isStranger, case .txn = operation { return .userEmpty }
+            if isStranger || proposal.payload.count > Self.maxUncheckedByteCount
                 || proposals.pendingCount > Self.maxUncheckedCount
             {
                 try state.check(.operation(operation), sender)
