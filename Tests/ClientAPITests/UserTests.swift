@@ -54,8 +54,8 @@ import Testing
                 "/etcdserverpb.KV/DeleteRange", message: deletion.encoded(), metadata: metadata)
             member.runUntilIdle()
             var costs = [member.services.admission.runningCost]
-            #expect(costs[0] > 0)
-            // A sole voter rejects a denied transaction at once.
+            // A sole voter immediately rejects a deletion without a user, and every denied transaction.
+            #expect((costs[0] > 0) == (user != nil))
             var txns = [TxnRequest](repeating: TxnRequest(), count: 3)
             txns[0].compare = [compare]
             (txns[1].success, txns[2].failure) = ([RequestOp()], [RequestOp()])

@@ -52,8 +52,9 @@ import Testing
         disk.capacityByteCount = disk.usedByteCount * 5 / 4
         #expect(throws: BackupError.self) { try append(6...6) }
         #expect(throws: BackupError.self) { try writer.start(store.openSnapshot(), state(6)) }
-        disk.capacityByteCount = disk.usedByteCount * 2
-        #expect(try append(6...6))
+        disk.capacityByteCount = disk.usedByteCount * 4
+        try writer.start(store.openSnapshot(), state(6))
+        #expect(try append(7...7))
     }
 
     @Test func aSecondMemberCannotUseTheDirectory() {
