@@ -147,6 +147,17 @@ import Testing
         #expect(try names(b).isEmpty)
     }
 
+    @Test func aStopRemovesTheFileOfAConnectedSender() throws {
+        let b = try TestPeer(0xA2)
+        b.transport.setPeers([Peer(id: MemberID(0xA1), peerURLs: [Bytes(text: "http://127.0.0.1:1")])], removed: [])
+        let body = SnapshotBodyDecoder.head(message()) + Bytes(repeating: 1, count: 3_000_000)
+        let raw = RawConnection(port: b.port)
+        raw.request("POST", "/raft/snapshot", from: 0xA1, bodyByteCount: body.count + 1, body: body)
+        #expect(b.wait { b.record.lines("receiving database snapshot") == 1 })
+        #expect(try names(b).isEmpty)
+        withExtendedLifetime(raw) {}
+    }
+
     /// Truncated, corrupt and misdirected snapshots are rejected, and their files are removed.
     @Test func incompleteSnapshotsAreRejected() throws {
         let b = try TestPeer(0xA2)

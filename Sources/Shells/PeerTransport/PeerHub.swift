@@ -24,6 +24,8 @@ final class PeerHub {
     private var links: [MemberID: PeerLink] = [:]
     private var remotes: [MemberID: PeerLink] = [:]
     private var snapshotsInProgress: [ObjectIdentifier: SnapshotSending] = [:]
+    /// The receptions that have a temporary file and wait for more data.
+    var incompleteSnapshots: [ObjectIdentifier: SnapshotReception] = [:]
     /// Size of the received messages that the core has not processed yet, in bytes.
     private var unprocessedByteCount = 0
     private var pausedReaders: [(StreamReaderHandler, ChannelHandlerContext)] = []
@@ -70,6 +72,9 @@ final class PeerHub {
         for snapshot in snapshotsInProgress.values { snapshot.stop() }
         snapshotsInProgress = [:]
         client.stop()
+        // The worker must remove their files before it stops, but their connections close later.
+        for snapshot in incompleteSnapshots.values { snapshot.cancel() }
+        diskWorker.stop()
     }
 
     // MARK: Members

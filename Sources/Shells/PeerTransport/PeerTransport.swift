@@ -73,8 +73,6 @@ package final class PeerTransport: Sendable {
         acceptor.close()
         perform { $0.stop() }
         server.close()
-        // Interrupted snapshots remove their files on this worker.
-        perform { $0.diskWorker.stop() }
     }
 
     // MARK: Requests of the core

@@ -67,6 +67,7 @@ final class SnapshotReception: HTTPBodyReceiver {
         file = ReceivedDatabase(
             disk: hub.settings.disk, clock: hub.settings.clock, directory: hub.settings.snapshotDirectory,
             temporary: hub.nextTemporaryPath(), index: LogIndex(index), maxByteCount: hub.settings.maxSnapshotByteCount)
+        hub.incompleteSnapshots[ObjectIdentifier(self)] = self
         return true
     }
 
@@ -105,6 +106,7 @@ final class SnapshotReception: HTTPBodyReceiver {
             return
         }
         isFinished = true
+        hub.incompleteSnapshots[ObjectIdentifier(self)] = nil
         let bound = NIOLoopBound(self, eventLoop: hub.loop)
         let loop = hub.loop
         hub.diskWorker.submit {
@@ -149,6 +151,7 @@ final class SnapshotReception: HTTPBodyReceiver {
         isFinished = true
         failed()
         guard let file else { return }
+        hub.incompleteSnapshots[ObjectIdentifier(self)] = nil
         hub.counts.count(from) { $0.receivedSnapshots.inProgressCount -= 1 }
         hub.diskWorker.submit { file.abandon() }
     }
