@@ -8,12 +8,15 @@ PROTOS = os.path.join(os.path.dirname(os.path.abspath(__file__)), *[".."] * 3, "
 
 
 class Field:
-    def __init__(self, name, kind, repeated):
-        self.name, self.kind, self.repeated = name, kind, repeated
+    """`message` is the full name of the field's type if that is a message, or None."""
+
+    def __init__(self, name, number, kind, repeated):
+        self.name, self.number, self.kind, self.repeated, self.message = name, number, kind, repeated, None
 
 
 class Schema:
-    """`messages`: {full name: {number: Field}}; `methods`: {path: (request, response, client streams, server streams)}."""
+    """`messages`: {full name: {number: Field}}; `named`: {full name: {field name: Field}};
+    `methods`: {path: (request, response, client streams, server streams)}."""
 
     def __init__(self, folder):
         self.messages, self.enums, self.methods = {}, set(), {}
@@ -21,6 +24,10 @@ class Schema:
             if name.endswith(".proto"):
                 with open(os.path.join(folder, name), encoding="utf-8") as file:
                     self.parse(file.read())
+        self.named = {message: {field.name: field for field in fields.values()} for message, fields in self.messages.items()}
+        for message, fields in self.messages.items():
+            for field in fields.values():
+                field.message = self.resolve(field.kind, message)
 
     def parse(self, text):
         text = re.sub(r"//[^\n]*", "", text)
@@ -40,7 +47,7 @@ class Schema:
             elif stack and stack[-1][0] in ("message", "oneof"):
                 repeated = words[0] == "repeated"
                 kind, name, number = [word for word in words if word not in ("repeated", "optional", "required")][:3]
-                self.messages[scope][int(number)] = Field(name, kind, repeated)
+                self.messages[scope][int(number)] = Field(name, int(number), kind, repeated)
             elif stack and stack[-1][0] == "service":
                 request, response = re.findall(r"\(\s*([^)]*?)\s*\)", statement)
                 self.methods[f"/{package}.{stack[-1][1]}/{words[1]}"] = (
@@ -68,6 +75,8 @@ SCHEMA = Schema(PROTOS)
 
 def varint(data, at):
     """Returns (number, offset of the next byte)."""
+    if at < len(data) and data[at] < 128:
+        return data[at], at + 1
     number = shift = 0
     while True:
         if at >= len(data) or shift > 63:
@@ -88,9 +97,7 @@ def raw_fields(data):
         if wire == 0:
             value, at = varint(data, at)
         elif wire in (1, 2, 5):
-            size = {1: 8, 5: 4}.get(wire)
-            if size is None:
-                size, at = varint(data, at)
+            size, at = varint(data, at) if wire == 2 else (8 if wire == 1 else 4, at)
             if at + size > len(data):
                 raise ValueError("truncated")
             value, at = data[at:at + size], at + size
@@ -114,7 +121,7 @@ def decode(message, data):
         if field is None:
             out.setdefault(f"#{number}", []).append(value)
             continue
-        inner = SCHEMA.resolve(field.kind, message)
+        inner = field.message
         if inner:
             value = decode(inner, value)
         elif wire == 0:
@@ -137,6 +144,8 @@ def decode(message, data):
 
 
 def put_varint(number):
+    if 0 <= number < 128:
+        return bytes((number,))
     number &= (1 << 64) - 1
     out = bytearray()
     while number > 127:
@@ -148,17 +157,17 @@ def put_varint(number):
 
 def encode(message, values):
     """Encodes a message, given its full name."""
-    out, numbers = bytearray(), {field.name: (number, field) for number, field in SCHEMA.messages[message].items()}
+    parts, fields = [], SCHEMA.named[message]
     for name, value in values.items():
-        number, field = numbers[name]
-        inner = SCHEMA.resolve(field.kind, message)
+        field = fields[name]
+        number, inner = field.number, field.message
         for item in value if field.repeated else [value]:
             if inner or isinstance(item, (bytes, str)):
                 item = encode(inner, item) if inner else item.encode() if isinstance(item, str) else item
-                out += put_varint(number << 3 | 2) + put_varint(len(item)) + item
+                parts += put_varint(number << 3 | 2), put_varint(len(item)), item
             else:
-                out += put_varint(number << 3) + put_varint(int(item))
-    return bytes(out)
+                parts += put_varint(number << 3), put_varint(int(item))
+    return b"".join(parts)
 
 
 # Fields that differ between two runs of the same server and are therefore not compared.
@@ -180,8 +189,8 @@ def comparable(message, values, loose=()):
     for name, value in values.items():
         if name in RUN_DEPENDENT.get(message, ()):
             continue
-        field = next((field for field in SCHEMA.messages[message].values() if field.name == name), None)
-        inner = field and SCHEMA.resolve(field.kind, message)
+        field = SCHEMA.named[message].get(name)
+        inner = field and field.message
         if inner:
             value = [comparable(inner, item, loose) for item in value] if field.repeated else comparable(inner, value, loose)
         out[name] = value
