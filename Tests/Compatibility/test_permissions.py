@@ -123,7 +123,8 @@ def test_clients_of_the_gateway(files):
         for name in ("", "root"):
             tls = context(files.authority, *files.pairs[name])
             with HTTPClient(server.endpoint, tls=tls) as client:
-                for path, fields in (("cluster/member/list", {}), ("maintenance/status", {}), ("lease/grant", {"TTL": 60})):
+                for path, fields in (("cluster/member/list", {}), ("maintenance/status", {}), ("lease/grant", {"TTL": 60}),
+                                     ("kv/txn", {"success": [{"request_txn": {}}]})):
                     check(f"'{name}' may call {path}", "header" in (got := client.call(path, **fields)), got)
                 for path, fields, code in (("kv/range", {"key": b64("k")}, 7), ("kv/put", {"key": b64("k")}, 7), ("lease/revoke", {"ID": 7}, 7),
                                            ("auth/user/list", {}, 3), ("maintenance/hash", {}, 3)):

@@ -109,7 +109,7 @@ package final class ClientProposals {
             let credentials = try state.applier.auth.credentials(of: sender)
             if let error = state.applier.disputedRejection(of: operation, credentials) { return error }
             // The backups keep every entry, so a stranger may create none, not even a transaction without keys.
-            let isStranger = state.applier.auth.isEnabled && credentials.username.isEmpty
+            let isStranger = state.applier.auth.isEnabled && sender == .anonymous
             if isStranger, case .txn = operation { return .userEmpty }
             if isStranger || proposal.payload.count > Self.maxUncheckedByteCount
                 || proposals.pendingCount > Self.maxUncheckedCount
