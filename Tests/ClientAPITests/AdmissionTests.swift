@@ -1,3 +1,4 @@
+import EtcdMessages
 import Primitives
 import Testing
 
@@ -115,5 +116,35 @@ import Testing
             try admission.admit(call($0), .put, RawSpan(), byteCount: 0, now: 0) { "a" }
         }
         #expect(try admitted == 16 && admit(0, "a", megabytes: 0))
+    }
+}
+
+@Suite struct UnadmittedRequestsTests {
+    private static let methods = EtcdMethod.allCases.filter { !$0.needsAdmission }
+    private var requests = UnadmittedRequests()
+    private var callCount: UInt32 = 0
+
+    private mutating func accepts(_ method: EtcdMethod, _ byteCount: Int, isFromStranger: Bool = false) -> Bool {
+        callCount += 1
+        let call = CallID(index: callCount, generation: 0)
+        return (try? requests.add(call, method, byteCount: byteCount, isFromStranger: isFromStranger)) != nil
+    }
+
+    @Test mutating func everyMethodHasItsOwnLimit() {
+        let small = UnadmittedRequests.smallByteCount
+        for method in Self.methods {
+            let results = [UnadmittedRequests.maxByteCount, small + 1, small].map { accepts(method, $0) }
+            #expect(results == [true, false, true], "\(method)")
+        }
+    }
+
+    @Test mutating func strangersShareOneLimitAndExcludeNoUser() {
+        let byteCount = UnadmittedRequests.maxByteCount
+        let strangerCount = Self.methods.count { accepts($0, byteCount, isFromStranger: true) }
+        let userCount = Self.methods.count { accepts($0, byteCount) }
+        #expect(strangerCount == 1 && userCount == Self.methods.count)
+        requests.end(CallID(index: 1, generation: 0))
+        let isAccepted = accepts(.userGet, byteCount, isFromStranger: true)
+        #expect(isAccepted)
     }
 }

@@ -76,6 +76,27 @@ def test_denied_transactions_that_wait_for_a_quorum_count_with_their_decoded_siz
         assert first.details() == "etcdserver: too many requests"
 
 
+def test_reads_that_wait_for_a_quorum_are_limited():
+    """Each request begins with a name or a key. The requests of any single method of the stranger are below the limit."""
+    reads = ["/etcdserverpb.Auth/UserGet", "/etcdserverpb.Auth/RoleGet", "/v3electionpb.Election/Leader"]
+    with Cluster(["martlet"] * 2, Settings(election=10_000, flags=["--bcrypt-cost=4"])) as cluster, cluster.leader().client() as client:
+        def flood(paths, count, size, metadata):
+            """Returns the error of the first call that ends, and the calls, which wait as long as they exist."""
+            request = encode("etcdserverpb.AuthUserGetRequest", {"name": bytes(size)})
+            calls = [client.channel.unary_unary(path).future(request, 60, metadata) for path in paths for _ in range(count)]
+            return wait_until(lambda: next((call for call in calls if call.done()), None), 60).details(), calls
+
+        follower = cluster.followers()[0]
+        client.call("Auth/UserAdd", name=b"root", password=b"root")
+        client.call("Auth/UserGrantRole", user=b"root", role=b"root")
+        client.call("Auth/AuthEnable")
+        root = [("token", client.call("Auth/Authenticate", name=b"root", password=b"root")["token"].decode())]
+        follower.pause()
+        results = [flood(reads, 200, 60_000, ()), flood(reads[:1], 40, 1 << 20, root)]
+        follower.resume()
+        assert [error for error, _ in results] == ["etcdserver: too many requests"] * 2
+
+
 def test_a_follower_that_is_behind_checks_current_permissions():
     """Each request waits in the follower's socket while the leader changes the state."""
     def call_behind(change, path, request, metadata=()):

@@ -281,32 +281,51 @@ struct LeaderlessRequests {
     }
 }
 
-/// Limits the memory of waiting calls that `Admission` does not count. Such a call keeps its request until a quorum
-/// responds or a lock is free. Each method has a separate limit, so that a flood affects only its own method.
+/// Limits the memory of all calls that `Admission` does not count. Such a call may keep its request until a quorum
+/// responds or a lock is free.
 struct UnadmittedRequests {
-    /// Total size of a method's large requests in bytes, above which further large requests are rejected.
-    private static let maxByteCount = 32 << 20
+    /// The requests that share a limit.
+    private enum Pool: Hashable {
+        /// A flood of one method does not affect the other methods.
+        case method(EtcdMethod)
+        /// Clients without a valid user cannot combine the limits of several methods, or exclude a user.
+        case strangers
+    }
 
-    private var requests: [CallID: (method: EtcdMethod, byteCount: Int)] = [:]
-    private var totalByteCounts: [EtcdMethod: Int] = [:]
+    /// Total size of a pool's large requests in bytes, above which further large requests are rejected.
+    static let maxByteCount = 32 << 20
+    /// The limit on streams bounds the memory of requests up to this size in bytes.
+    static let smallByteCount = 1 << 10
+
+    private var requests: [CallID: (pool: Pool, byteCount: Int)] = [:]
+    private var totalByteCounts: [Pool: Int] = [:]
 
     /// Counts a request until `end`.
     ///
     /// - Throws: `overloaded`.
-    mutating func add(_ call: CallID, _ method: EtcdMethod, byteCount: Int) throws(EtcdError) {
-        guard byteCount > Limits.callByteCount else { return }
-        switch method {
-        case .lock, .campaign, .proclaim, .leader, .observe, .rangeStream: break
-        default: return
-        }
-        guard totalByteCounts[method, default: 0] < Self.maxByteCount else { throw .overloaded }
-        assertAlways(requests.updateValue((method, byteCount), forKey: call) == nil, "a call has one request")
-        totalByteCounts[method, default: 0] += byteCount
+    mutating func add(
+        _ call: CallID, _ method: EtcdMethod, byteCount: Int, isFromStranger: @autoclosure () -> Bool
+    ) throws(EtcdError) {
+        guard byteCount > Self.smallByteCount, !method.needsAdmission else { return }
+        let pool: Pool = isFromStranger() ? .strangers : .method(method)
+        guard totalByteCounts[pool, default: 0] < Self.maxByteCount else { throw .overloaded }
+        assertAlways(requests.updateValue((pool, byteCount), forKey: call) == nil, "a call has one request")
+        totalByteCounts[pool, default: 0] += byteCount
     }
 
     mutating func end(_ call: CallID) {
         guard !requests.isEmpty, let request = requests.removeValue(forKey: call) else { return }
-        totalByteCounts[request.method]? -= request.byteCount
+        totalByteCounts[request.pool]? -= request.byteCount
+    }
+}
+
+extension EtcdMethod {
+    /// Whether `Admission` counts the requests of this method. `UnadmittedRequests` counts all others.
+    var needsAdmission: Bool {
+        switch self {
+        case .range, .put, .deleteRange, .txn, .authenticate, .userAdd, .userChangePassword: true
+        default: false
+        }
     }
 }
 

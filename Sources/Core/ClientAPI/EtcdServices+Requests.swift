@@ -282,7 +282,7 @@ extension EtcdMethod {
 extension EtcdServices {
     /// Decodes a request, and passes it to the node. Names and permissions are validated when the log entry is applied.
     func dispatchUsers(_ method: EtcdMethod, _ message: RawSpan, _ token: RequestToken) throws(EtcdError) {
-        if [.authenticate, .userAdd, .userChangePassword].contains(method) {
+        if method.needsAdmission {
             guard try admit(method, message, token) else { return }
         }
         let sender = sender(token)

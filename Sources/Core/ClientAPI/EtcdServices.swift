@@ -110,12 +110,18 @@ package final class EtcdServices: CallHandler {
 
     func execute(_ method: EtcdMethod, _ message: RawSpan, _ call: CallID) {
         do throws(EtcdError) {
-            try unadmitted.add(call, method, byteCount: message.byteCount)
+            try countIfUnadmitted(call, method, message)
             try dispatch(method, message, RequestToken(call))
             executeLockEffects()
         } catch {
             fail(call, error)
         }
+    }
+
+    private func countIfUnadmitted(_ call: CallID, _ method: EtcdMethod, _ message: RawSpan) throws(EtcdError) {
+        try unadmitted.add(
+            call, method, byteCount: message.byteCount,
+            isFromStranger: (try? node.check(.largeMessage, responder.sender(of: call))) == nil)
     }
 
     /// Returns true if a message must wait until this member knows the call's token. It is then executed later.
@@ -342,7 +348,7 @@ package final class EtcdServices: CallHandler {
             admit(call, method, message)
         else { return }
         do throws(EtcdError) {
-            try unadmitted.add(call, method, byteCount: message.byteCount)
+            try countIfUnadmitted(call, method, message)
         } catch {
             return fail(call, error)
         }
