@@ -65,6 +65,21 @@ import Testing
         #expect(member.reply(to: later) == .failure(.noSpace) && member.logJobs.isEmpty)
     }
 
+    @Test(arguments: [(cost: Self.cost, waitingCount: 2048), (cost: 1 << 20, waitingCount: 8)])
+    func theRequestsThatWaitForTheAlarmAreLimited(cost: Int, waitingCount: Int) throws {
+        let member = try fullMember()
+        defer { member.close() }
+        for _ in 0..<2 {
+            let tokens = (0..<waitingCount + 5).map { _ in member.token() }
+            for token in tokens { #expect(!member.node.quota.admits(cost: cost, token)) }
+            member.pump()
+            #expect(tokens.count { !member.hasResponse($0) } == waitingCount)
+            member.settle()
+            #expect(tokens.allSatisfy { member.reply(to: $0) == .failure(.noSpace) })
+            try disarm(member)
+        }
+    }
+
     /// The entries of other members do not pass `admits`.
     @Test func entriesAboveTheQuotaRaiseOneAlarm() throws {
         let member = try fullMember()

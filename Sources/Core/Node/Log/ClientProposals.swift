@@ -129,11 +129,15 @@ package final class QuotaGuard {
     /// Maximum cost of a request that may use the reserve: a lease, a lock, or a leader election or compaction of
     /// Kubernetes.
     private static let smallCost = 1280
+    /// Memory in bytes of the requests that wait for the alarm, from which on further ones are rejected at once.
+    private static let maxRejectedByteCount = 8 << 20
 
     private let state: NodeState
     private let proposals: Proposals
     /// Requests rejected for lack of space. Their responses wait until the NOSPACE alarm is applied.
     private var rejected: [RequestToken] = []
+    /// A cancelled lock keeps its request until the response, and no other limit counts it.
+    private var rejectedByteCount = 0
     private var isRaisingAlarm = false
 
     init(_ state: NodeState, proposals: Proposals) {
@@ -142,7 +146,7 @@ package final class QuotaGuard {
     }
 
     /// Returns whether the quota allows a request. If not, this method rejects the request itself, after the NOSPACE
-    /// alarm is raised on all members.
+    /// alarm is raised on all members, unless too many requests wait for that.
     ///
     /// - Parameter cost: The size in bytes, as estimated by `QuotaCost`.
     package func admits(cost: Int, _ token: RequestToken) -> Bool {
@@ -155,11 +159,13 @@ package final class QuotaGuard {
         alarm.memberID = state.memberID.rawValue
         alarm.alarm = .noSpace
         // An alarm would also block the requests for which the reserve is kept.
-        guard reserve == 0, !state.applier.alarms.alarms.contains(alarm) else {
+        guard reserve == 0, !state.applier.alarms.alarms.contains(alarm), rejectedByteCount < Self.maxRejectedByteCount
+        else {
             state.reject(token, .noSpace)
             return false
         }
         rejected.append(token)
+        rejectedByteCount += max(cost, Limits.callByteCount)
         raiseAlarm()
         return false
     }
@@ -181,6 +187,7 @@ package final class QuotaGuard {
             isRaisingAlarm = false
             let tokens = rejected
             rejected = []
+            rejectedByteCount = 0
             for token in tokens { state.reject(token, .noSpace) }
         }
     }
