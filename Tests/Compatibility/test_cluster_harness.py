@@ -5,7 +5,7 @@ from support.checks import check
 from support.cluster import Cluster
 from support.history import DELETE, PUT, RANGE, TXN, History, Operation, events
 from support.history_file import check_history
-from support.load import Load
+from support.load import Load, with_actual_start
 from support.replay import find_inconsistent_members
 from support.servers import ETCD, Server
 from support.watch_recorder import Interest, Recorder, Response, violations
@@ -103,6 +103,24 @@ def test_incorrect_watches() -> None:
                  "another previous value": (expected[:1], [expected[1]._replace(previous=(1, b""))], expected[2:]), "another version": ([expected[0]._replace(version=5)], expected[1:])}
     for name, batches in incorrect.items():
         check(f"an incorrect watch is rejected: {name}", found(*batches))
+
+
+def test_early_start_of_etcd() -> None:
+    """A watch of etcd without a start revision may begin at the revision of its creation. It may not begin later than the next one, or have a gap."""
+    expected = events(SmallHistory().changes)
+
+    def found(received: list, is_etcd: bool) -> list:
+        recorder = Recorder.__new__(Recorder)
+        recorder.interest, recorder.compacted, recorder.created, recorder.seen = Interest(b"h/", b"h0", 0, True, (), False), 0, 3, 5
+        recorder.responses = [Response(5, received, False, False)]
+        if is_etcd:
+            with_actual_start(recorder)
+        return violations(recorder, expected, 0, 5)
+
+    check("an early start is accepted from etcd", not found(expected[1:], True), found(expected[1:], True))
+    check("an early start is rejected from Martlet", found(expected[1:], False))
+    check("a late start is rejected", found(expected[3:], True))
+    check("a gap after an early start is rejected", found(expected[:1] + expected[2:], True))
 
 
 def test_incorrect_store() -> None:

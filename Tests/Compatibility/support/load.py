@@ -307,8 +307,9 @@ class Load:
         for recorder in recorders:
             if recorder.program != "martlet":
                 without_bookmarks(recorder)
+                with_actual_start(recorder)
         found = [recorder.failure for recorder in recorders if recorder.failure]
-        found += [text for recorder in recorders for text in violations(recorder, history, self.compacted, 0)]
+        found += [f"{recorder.program}: {text}" for recorder in recorders for text in violations(recorder, history, self.compacted, 0)]
         received = sum(len(response.events) for recorder in recorders for response in recorder.responses)
         check(f"{name}: {len(recorders)} watches received {received} events according to the nine guarantees", not found and (received or not self.watchers),
               "\n       ".join(text[:600] for text in found[:4]) or "no events were received")
@@ -352,3 +353,11 @@ def without_bookmarks(recorder: Recorder) -> None:
     """Removes progress notifications, which etcd before 3.5.8 can send too early (etcd issue 15220)."""
     recorder.responses = [response for response in recorder.responses if not response.progress]
     recorder.seen = max((event.revision for response in recorder.responses for event in response.events), default=0)
+
+
+def with_actual_start(recorder: Recorder) -> None:
+    """Sets the start of a watch that began before the revision in the header of its creation. etcd reads this revision only after it has registered
+    the watch, so a concurrent write can be in both the header and the first event (v3.6 `server/etcdserver/api/v3rpc/watch.go`, `recvLoop`)."""
+    first = next((response.events[0].revision for response in recorder.responses if response.events), None)
+    if not recorder.interest.start and first is not None and first <= recorder.created:
+        recorder.interest = recorder.interest._replace(start=first)
