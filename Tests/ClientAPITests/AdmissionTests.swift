@@ -121,7 +121,8 @@ import Testing
 
 @Suite struct UnadmittedRequestsTests {
     private static let methods = EtcdMethod.allCases.filter { !$0.needsAdmission }
-    private var requests = UnadmittedRequests()
+    private static let maxByteCount = EtcdServicesSettings().maxUnadmittedByteCount
+    private var requests = UnadmittedRequests(maxByteCount: maxByteCount)
     private var callCount: UInt32 = 0
 
     private mutating func accepts(_ method: EtcdMethod, _ byteCount: Int, isFromStranger: Bool = false) -> Bool {
@@ -131,15 +132,15 @@ import Testing
     }
 
     @Test mutating func everyMethodHasItsOwnLimit() {
-        let small = UnadmittedRequests.smallByteCount
+        let small = Limits.smallRequestByteCount
         for method in Self.methods {
-            let results = [UnadmittedRequests.maxByteCount, small + 1, small].map { accepts(method, $0) }
+            let results = [Self.maxByteCount, small + 1, small].map { accepts(method, $0) }
             #expect(results == [true, false, true], "\(method)")
         }
     }
 
     @Test mutating func strangersShareOneLimitAndExcludeNoUser() {
-        let byteCount = UnadmittedRequests.maxByteCount
+        let byteCount = Self.maxByteCount
         let strangerCount = Self.methods.count { accepts($0, byteCount, isFromStranger: true) }
         let userCount = Self.methods.count { accepts($0, byteCount) }
         #expect(strangerCount == 1 && userCount == Self.methods.count)

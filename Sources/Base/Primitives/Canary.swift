@@ -163,6 +163,10 @@
     case admissionKeepsCharges
     /// A member accepts proposals of clients, however much memory the pending proposals use.
     case proposalsExceedLimit
+    /// Any number of calls wait for a lock, however long its name is.
+    case waitingLocksExceedLimit
+    /// Any number of requests wait for the NOSPACE alarm, although their calls were cancelled.
+    case alarmKeepsAllRequests
     /// A queue that one client has filled also rejects the others.
     case fullQueueRejectsAll
     /// Long ranges continue in the order of their arrival, regardless of their clients.

@@ -193,6 +193,10 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case admissionDisplaced
     /// A request was rejected, because its client had filled the queue.
     case admissionRejected
+    /// A large request that needs no admission was rejected, because its method had reached its limit.
+    case unadmittedRequestRejected
+    /// A request above the quota was rejected at once, because too many others waited for the alarm.
+    case quotaRejectedBeforeAlarm
     /// A response was rejected, because it alone would need too much memory.
     case responseTooLarge
     /// A response was rejected, because others had used up the budget.

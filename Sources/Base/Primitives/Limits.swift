@@ -4,6 +4,9 @@ package enum Limits {
     package static let messageOverheadByteCount = 48
     /// Estimated memory in bytes of a call, without its message.
     package static let callByteCount = 4096
+    /// Maximum size in bytes of a small request, such as that of a lease or a lock. Limits on memory reject larger
+    /// requests first.
+    package static let smallRequestByteCount = 1 << 10
     /// Maximum size of a proposal in bytes (`--max-request-bytes`).
     package static let maxRequestByteCount = 1_572_864
     /// Maximum number of bytes by which a gRPC message may exceed `maxRequestByteCount` (etcd v3.6

@@ -253,12 +253,11 @@ package final class Admission {
 
 /// Limits the requests that a member accepts while it has no leader.
 ///
-/// Such a request can wait in the node until its timeout, and `Admission` counts only some methods. The limit therefore
-/// applies to the requests of each period of this length.
+/// Such a request can wait in the node until its timeout, even if its call has ended. The limit therefore applies to
+/// the requests of each period of this length.
 struct LeaderlessRequests {
     /// Total size of the requests of one period in bytes, above which only small ones are accepted.
     static let maxByteCount = 32 << 20
-    private static let smallByteCount = 1 << 10
 
     private let timeoutNanoseconds: UInt64
     /// End of the current period, in nanoseconds of the monotonic clock.
@@ -275,14 +274,14 @@ struct LeaderlessRequests {
             periodEnd = now + timeoutNanoseconds
             byteCount = 0
         }
-        guard requestByteCount <= Self.smallByteCount || byteCount < Self.maxByteCount else { return false }
+        guard requestByteCount <= Limits.smallRequestByteCount || byteCount < Self.maxByteCount else { return false }
         byteCount += requestByteCount
         return true
     }
 }
 
 /// Limits the memory of all calls that `Admission` does not count. Such a call may keep its request until a quorum
-/// responds or a lock is free.
+/// responds or a lock is free. The limit on streams bounds the memory of small requests.
 struct UnadmittedRequests {
     /// The requests that share a limit.
     private enum Pool: Hashable {
@@ -292,13 +291,14 @@ struct UnadmittedRequests {
         case strangers
     }
 
-    /// Total size of a pool's large requests in bytes, above which further large requests are rejected.
-    static let maxByteCount = 32 << 20
-    /// The limit on streams bounds the memory of requests up to this size in bytes.
-    static let smallByteCount = 1 << 10
-
+    private let maxByteCount: Int
     private var requests: [CallID: (pool: Pool, byteCount: Int)] = [:]
     private var totalByteCounts: [Pool: Int] = [:]
+
+    /// - Parameter maxByteCount: Total size of a pool's large requests in bytes, above which further ones are rejected.
+    init(maxByteCount: Int) {
+        self.maxByteCount = maxByteCount
+    }
 
     /// Counts a request until `end`.
     ///
@@ -306,9 +306,12 @@ struct UnadmittedRequests {
     mutating func add(
         _ call: CallID, _ method: EtcdMethod, byteCount: Int, isFromStranger: @autoclosure () -> Bool
     ) throws(EtcdError) {
-        guard byteCount > Self.smallByteCount, !method.needsAdmission else { return }
+        guard byteCount > Limits.smallRequestByteCount, !method.needsAdmission else { return }
         let pool: Pool = isFromStranger() ? .strangers : .method(method)
-        guard totalByteCounts[pool, default: 0] < Self.maxByteCount else { throw .overloaded }
+        guard totalByteCounts[pool, default: 0] < maxByteCount || Canary.waitingLocksExceedLimit.isChosen else {
+            reached(.unadmittedRequestRejected)
+            throw .overloaded
+        }
         assertAlways(requests.updateValue((pool, byteCount), forKey: call) == nil, "a call has one request")
         totalByteCounts[pool, default: 0] += byteCount
     }
@@ -339,6 +342,7 @@ extension EtcdServices {
         _ method: EtcdMethod, _ message: RawSpan, reading byteCount: Int = 0, isReadOnlyTxn: Bool = false,
         _ token: RequestToken
     ) throws(EtcdError) -> Bool {
+        assertAlways(method.needsAdmission, "only one limit counts a request")
         let call = CallID(token)
         return try admission.admit(
             call, method, message, byteCount: byteCount, isReadOnlyTxn: isReadOnlyTxn, now: node.now,

@@ -21,6 +21,8 @@ package struct EtcdServicesSettings: Sendable {
     package var reportRequest: @Sendable (RequestStats) -> Void = { _ in }
     /// Total cost in bytes of the lists in progress, above which further ones wait (`Admission`).
     package var capacityByteCount = 256 << 20
+    /// Total size in bytes of a method's large requests that need no admission (`UnadmittedRequests`).
+    package var maxUnadmittedByteCount = 32 << 20
     /// Receives the client of a request that was rejected because of overload, and the number of all such requests.
     package var reportOverload: @Sendable (String, Int) -> Void = { _, _ in }
     /// The audit log; nil for none.
@@ -50,7 +52,7 @@ package final class EtcdServices: CallHandler {
     private var earlyMessages = EarlyMessages()
     private var leaders: LeaderMonitor
     private var leaderless: LeaderlessRequests
-    private var unadmitted = UnadmittedRequests()
+    private var unadmitted: UnadmittedRequests
     /// Number of calls by client version.
     package private(set) var clientVersions = ClientVersionCounts()
     /// Number of watch and lease keep-alive streams that ended because of an invalid request.
@@ -67,6 +69,7 @@ package final class EtcdServices: CallHandler {
         self.settings = settings
         leaders = LeaderMonitor(electionTimeoutNanoseconds: node.settings.electionTimeoutNanoseconds)
         leaderless = LeaderlessRequests(timeoutNanoseconds: node.settings.requestTimeoutNanoseconds)
+        unadmitted = UnadmittedRequests(maxByteCount: settings.maxUnadmittedByteCount)
         admission = Admission(
             capacity: settings.capacityByteCount, logByteCount: node.settings.maxPendingLogByteCount,
             proposedByteCount: { node.proposals.writeByteCount }, report: settings.reportOverload)
@@ -83,6 +86,9 @@ package final class EtcdServices: CallHandler {
         observations = ObserveService(locks: locks, responder: responder)
         node.nameClients { [weak self] in self?.clientName(of: $0) ?? "" }
     }
+
+    /// Number of calls of the Lock and Election services whose requests are in memory, including cancelled calls.
+    package var lockCallCount: Int { locks.callCount }
 
     // MARK: Calls
 

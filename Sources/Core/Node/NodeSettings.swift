@@ -66,6 +66,9 @@ package struct NodeSettings: Sendable {
     package var maxRequestByteCount = Limits.maxRequestByteCount
     /// `--quota-backend-bytes`; 0 for 2 GiB, negative for no quota.
     package var quotaByteCount: Int64 = 0
+    /// Memory in bytes of the requests that wait for the NOSPACE alarm, from which on further ones are rejected at
+    /// once. Must be positive.
+    package var maxAlarmWaitingByteCount = 8 << 20
     package var space = SpaceSettings()
     /// Nil for no backups.
     package var backups: BackupSettings?

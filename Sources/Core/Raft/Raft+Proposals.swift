@@ -28,7 +28,7 @@ extension Raft {
     /// Returns whether the log may grow by a proposal. A configuration change always has room: it can replace the
     /// member that holds up the others. `mutating` to avoid a copy of the whole `Raft` value.
     private mutating func hasRoom(for type: RaftEntryType, _ data: Bytes?) -> Bool {
-        let factor = data?.count ?? 0 > RaftSettings.smallProposalByteCount ? 1 : 2
+        let factor = data?.count ?? 0 > Limits.smallRequestByteCount ? 1 : 2
         if type != .normal || log.pendingByteCount / factor < settings.maxPendingByteCount { return true }
         reached(.raftLogFull)
         return Canary.logExceedsLimit.isChosen

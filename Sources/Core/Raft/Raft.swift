@@ -149,8 +149,6 @@ package struct RaftSettings: Sendable {
     /// then rejected or dropped, except that small ones have twice the room. A follower ignores appends only while it
     /// also waits for its store: otherwise it may need further entries before those in its log can be committed.
     package var maxPendingByteCount = Int.max
-    /// Maximum size in bytes of a small proposal, such as that of a lease or a lock.
-    package static let smallProposalByteCount = 1 << 10
     /// Maximum number of pending reads from other members on a leader. Further requests get no response; the requesters
     /// retry.
     package var maxWaitingPeerReadCount = 4096

@@ -86,7 +86,7 @@ struct CommittedRevocations {
     mutating func contains(_ id: LeaseID, in log: RaftLog) -> Bool {
         while let first = found.first, first.index <= log.appliedIndex { found.removeFirst() }
         for entry in log.entries(after: max(searchedIndex, log.appliedIndex), through: log.committedIndex) {
-            if entry.type == .normal, let data = entry.data, data.count <= RaftSettings.smallProposalByteCount,
+            if entry.type == .normal, let data = entry.data, data.count <= Limits.smallRequestByteCount,
                 case .leaseRevoke(let request)? = try? InternalRaftRequest(decoding: data).operation
             {
                 found.append((LogIndex(entry.index), LeaseID(request.id)))

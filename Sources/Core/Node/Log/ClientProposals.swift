@@ -11,9 +11,8 @@ internal import Store
 /// Some etcd releases execute entries that current ones reject (`docs/internals/apply-rules.md`). Such an entry would
 /// make the members of a mixed cluster diverge, so this member rejects the request without proposing it.
 package final class ClientProposals {
-    /// Size of a request in bytes, and number of pending proposals, above which permissions are checked before the
-    /// proposal, too. A flood of denied requests would otherwise fill the disk, and exclude permitted requests.
-    private static let maxUncheckedByteCount = 1 << 10
+    /// Number of pending proposals above which the permissions of small requests are checked before the proposal, too.
+    /// A flood of denied requests would otherwise fill the disk, and exclude permitted requests.
     private static let maxUncheckedCount = 1024
     /// Maximum memory in bytes of the requests that wait for a second check.
     private static let maxWaitingByteCount = 32 << 20
@@ -111,7 +110,7 @@ package final class ClientProposals {
             // The backups keep every entry, so a stranger may create none, not even a transaction without keys.
             let isStranger = state.applier.auth.isEnabled && sender == .anonymous
             if isStranger, case .txn = operation { return .userEmpty }
-            if isStranger || proposal.payload.count > Self.maxUncheckedByteCount
+            if isStranger || proposal.payload.count > Limits.smallRequestByteCount
                 || proposals.pendingCount > Self.maxUncheckedCount
             {
                 try state.check(.operation(operation), sender)
@@ -129,8 +128,6 @@ package final class QuotaGuard {
     /// Maximum cost of a request that may use the reserve: a lease, a lock, or a leader election or compaction of
     /// Kubernetes.
     private static let smallCost = 1280
-    /// Memory in bytes of the requests that wait for the alarm, from which on further ones are rejected at once.
-    private static let maxRejectedByteCount = 8 << 20
 
     private let state: NodeState
     private let proposals: Proposals
@@ -159,15 +156,24 @@ package final class QuotaGuard {
         alarm.memberID = state.memberID.rawValue
         alarm.alarm = .noSpace
         // An alarm would also block the requests for which the reserve is kept.
-        guard reserve == 0, !state.applier.alarms.alarms.contains(alarm), rejectedByteCount < Self.maxRejectedByteCount
-        else {
+        if reserve == 0, !state.applier.alarms.alarms.contains(alarm) {
+            rejectAfterAlarm(cost: cost, token)
+        } else {
             state.reject(token, .noSpace)
-            return false
+        }
+        return false
+    }
+
+    private func rejectAfterAlarm(cost: Int, _ token: RequestToken) {
+        guard rejectedByteCount < state.settings.maxAlarmWaitingByteCount || Canary.alarmKeepsAllRequests.isChosen
+        else {
+            assertAlways(isRaisingAlarm, "requests wait only for a proposed alarm")
+            reached(.quotaRejectedBeforeAlarm)
+            return state.reject(token, .noSpace)
         }
         rejected.append(token)
         rejectedByteCount += max(cost, Limits.callByteCount)
         raiseAlarm()
-        return false
     }
 
     /// Handles an entry whose result is `NoSpace`. The quota also limits a member whose entries come from other members

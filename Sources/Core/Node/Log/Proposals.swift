@@ -156,7 +156,7 @@ package final class Proposals: Component {
             case .other: Self.maxOtherByteCount
             case .own: Int.max
             }
-        let factor = byteCount > RaftSettings.smallProposalByteCount ? 1 : 2
+        let factor = byteCount > Limits.smallRequestByteCount ? 1 : 2
         guard pending.byteCount(of: pool) / factor < limit || Canary.proposalsExceedLimit.isChosen else {
             reached(.nodeProposalPoolFull)
             throw .tooManyRequests

@@ -36,6 +36,8 @@ package struct CanaryHunt: Sendable {
         + "sync-nanoseconds=30000000,delay-nanoseconds=2000000"
     /// Lists that need several jobs wait in the node.
     private static let manyLists = "list-flood=40,slice-bytes=100,slice-keys=1,capacity-bytes=4000000,rounds=400"
+    /// Bursts of locks often meet a new NOSPACE alarm.
+    private static let manyLocks = "lock-flood=50,reserve-percent=0,rounds=300"
     /// Slow disks fill the backend and then the log.
     private static let littleMemory = "commit-bytes=200,pending-log-bytes=2000,value-bytes=2000,faults.slow-disk=60"
     /// Leases change their keys while some members are behind.
@@ -105,6 +107,7 @@ package struct CanaryHunt: Sendable {
                 .responsesExceedBudget, .streamsExceedBudget, .unreadResponsesStay:
                 Self(.overload, 10)
             case .proposalsExceedLimit: Self(.overload, 3, "proposal-bytes=20000,capacity-bytes=400000,rounds=100")
+            case .waitingLocksExceedLimit, .alarmKeepsAllRequests: Self(.overload, 5, Self.manyLocks)
             case .rangesIgnoreTurns, .waitingRangesKeepViews: Self(.overload, 5, Self.manyLists)
             case .lentViewsReleasedEarly: Self(.member, 60, "large-keys=1")
             case .gatewayStreamsStall: Self(.member, 60)

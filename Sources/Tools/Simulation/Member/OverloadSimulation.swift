@@ -10,7 +10,8 @@ internal import Store
 
 /// A member whose log syncs once per round, while a greedy client fills its capacity and its quota. No operator helps.
 ///
-/// Each client writes increasing numbers to its own key, and `ReadFlood` sends the other kinds of requests. The rules:
+/// Each client writes increasing numbers to its own key. `ReadFlood` and `LockFlood` send the other kinds of requests.
+/// The rules:
 /// * No acknowledged write is lost, and no write that was rejected because of overload is executed.
 /// * The other clients are never rejected because of overload, and wait only a few rounds.
 /// * Every client can write again soon after the space has run out.
@@ -29,6 +30,7 @@ struct OverloadSimulation {
     private var entropy: SeededEntropy
     private var member: SimulatedMember
     private var reads: ReadFlood
+    private var locks: LockFlood
     private var round = 0
     private var lastNumber: UInt64 = 0
     private var pending: [CallNumber: (client: Int, round: Int)] = [:]
@@ -44,6 +46,7 @@ struct OverloadSimulation {
         member = try Self.start(SimulatedDisk(), SimulatedClock(unixNanoseconds: 1_700_000_000_000_000_000), settings)
         reads = ReadFlood(
             requestCount: settings.readFloodCount, listCount: settings.listFloodCount, entropy: entropy.split())
+        locks = LockFlood(requestCount: settings.lockFloodCount)
         for put in ReadFlood.records {
             member.call(.put, put, CallNumber(rawValue: 0))
             while let actor = member.runnableActors.first { member.run(actor) }
@@ -61,6 +64,7 @@ struct OverloadSimulation {
         (node.space.reservePercent, node.space.countsUsedSpace) = (settings.reservePercent, settings.reservePercent > 0)
         (node.space.retainedRevisionCount, node.space.defragmentationPercent, node.space.disarmsAlarm) = (20, 30, true)
         node.maxPendingWriteByteCount = settings.proposalByteCount
+        node.maxAlarmWaitingByteCount = LockFlood.maxAlarmWaitingByteCount
         node.rangeSlice = RangeBudget(byteCount: settings.sliceByteCount, keyCount: settings.sliceKeyCount)
         node.responses.maxByteCount = settings.responseByteCount
         node.responses.pacedByteCount = settings.responseByteCount / 4
@@ -70,6 +74,7 @@ struct OverloadSimulation {
         node.responses.loanNanoseconds = 10 * roundNanoseconds
         var services = EtcdServicesSettings()
         services.capacityByteCount = settings.capacityByteCount
+        services.maxUnadmittedByteCount = LockFlood.maxUnadmittedByteCount
         do throws(NodeError) {
             let member = try SimulatedMember(
                 disk: disk, clock: clock, settings: node, frontEndCount: settings.frontEndCount,
@@ -91,6 +96,7 @@ struct OverloadSimulation {
                 put(client, byteCount: 0)
             }
             reads.send(to: member, round: round)
+            try locks.send(to: member, round: round)
             try checkProposals()
             member.advance(nanoseconds: Self.roundNanoseconds)
             if member.savesSnapshotNext { member.run(.log) }
@@ -136,6 +142,7 @@ struct OverloadSimulation {
 
     private mutating func checkResults() throws(SimulationFailure) {
         for (number, result) in try member.takeResults() {
+            if try locks.check(number, result) { continue }
             if try reads.check(number, result, round: round) { continue }
             guard let client = pending.removeValue(forKey: number)?.client else {
                 throw SimulationFailure("a second response")
@@ -173,6 +180,7 @@ struct OverloadSimulation {
         member = try Self.start(member.disk.crashClone(.loseAllUnsynced, entropy: &entropy), member.clock, settings)
         pending = [:]
         reads.crashed(round: round)
+        locks.crashed()
         for (client, write) in acknowledged.enumerated() {
             let record = member.record(of: Bytes(text: "\(client)"))
             let number = record.flatMap { UInt64(bigEndianBytes: Bytes($0.value.prefix(8))) } ?? 0
@@ -207,6 +215,8 @@ package enum OverloadRun: SeededRun {
         var responseByteCount: Int
         /// Number of lists with which each of four further clients starts a burst.
         var listFloodCount: Int
+        /// Number of locks, and of campaigns, in each round of a burst.
+        var lockFloodCount: Int
         /// The size of a slice of a range. With a small slice, a list needs several jobs.
         var sliceByteCount: Int
         var sliceKeyCount: Int
@@ -231,6 +241,7 @@ package enum OverloadRun: SeededRun {
             sliceKeyCount = [1, RangeBudget.slice.keyCount][entropy.below(2)]
             // The lists then wait in the node instead of the queue of admission.
             if entropy.below(3) == 0 { capacityByteCount *= 20 }
+            lockFloodCount = [0, 2, 10][entropy.below(3)]
         }
 
         package static var fields: [SettingField<Self>] {
@@ -243,6 +254,7 @@ package enum OverloadRun: SeededRun {
                 .init("read-flood", \.readFloodCount, smallest: 0),
                 .init("response-bytes", \.responseByteCount), .init("proposal-bytes", \.proposalByteCount),
                 .init("list-flood", \.listFloodCount, smallest: 0),
+                .init("lock-flood", \.lockFloodCount, smallest: 0),
                 .init("slice-bytes", \.sliceByteCount), .init("slice-keys", \.sliceKeyCount),
             ]
         }

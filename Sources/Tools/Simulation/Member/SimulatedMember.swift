@@ -24,6 +24,7 @@ final class SimulatedMember {
     private let replica: Replica
     /// Only read, by checkers and for the choice of faults. All input passes through `replica`.
     let node: Node
+    var lockCallCount: Int { replica.services.lockCallCount }
     let transport: SimulatedTransport
     /// Nil if the transport calls the services directly.
     private let frontEnds: SimulatedFrontEnds?
