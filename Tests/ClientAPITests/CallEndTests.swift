@@ -67,6 +67,30 @@ import Watch
         }
     }
 
+    /// The clock of the test stands still during a tick, so only a turn without any time ends before its count.
+    @Test(arguments: [(turnNanoseconds: UInt64(0), countPerTick: 1), (turnNanoseconds: 1, countPerTick: 256)])
+    func waitingMessagesEndInTurns(turnNanoseconds: UInt64, countPerTick: Int) throws {
+        var settings = EtcdServicesSettings()
+        settings.queueTurnNanoseconds = turnNanoseconds
+        try TestMember.with(services: settings) { member in
+            try member.enableAuthentication()
+            let calls = (0..<600).map { _ in
+                member.client.startUnary(EtcdMethod.range.path, message: [], metadata: invented)
+            }
+            member.runUntilIdle()
+            member.advance(seconds: 8)
+            // The transport delivers a status in the turn after its tick.
+            for tickCount in 0...2 {
+                #expect(member.services.nextDeadline <= member.now)
+                member.turn()
+                #expect(calls.count { member.statuses[$0] != nil } == tickCount * countPerTick)
+            }
+            member.runUntilIdle()
+            #expect(calls.allSatisfy { member.statuses[$0] != nil })
+            try expectNoState(member)
+        }
+    }
+
     /// The transport reads the next message as soon as a stream is resumed.
     @Test func renewalsStayInOrderAfterTheFirstHasWaited() throws {
         try TestMember.with(.gRPC) { member in

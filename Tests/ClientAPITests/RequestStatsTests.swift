@@ -219,6 +219,22 @@ import Testing
                 == header + #"auth_user_add:<name:"root" options:<no_password:true > > "#)
     }
 
+    @Test(arguments: [(keyByteCount: 1, textCount: 109), (keyByteCount: 4000, textCount: 8)])
+    func onlySomeOfManySlowRequestsAreReported(keyByteCount: Int, textCount: Int) {
+        var journal = RequestJournal()
+        let call = CallID(index: 1, generation: 0)
+        let message = put(String(repeating: "k", count: keyByteCount), "").encoded()
+        for now: UInt64 in [1_000_000_000, 2_000_000_000] {
+            let contents = (0..<1000).compactMap { _ in
+                journal.begin(call, .put, message.span.bytes, now: 0)
+                return journal.stats(call, peer: "", now: now, response: nil, headerByteCount: 0)?.content
+            }
+            #expect(contents.count == 109)
+            #expect(contents.prefix(textCount).allSatisfy { $0.hasPrefix(#"key:"k"#) })
+            #expect(contents.dropFirst(textCount).allSatisfy { $0 == "..." })
+        }
+    }
+
     @Test func aSlowRequestIsReportedWithTheSizeOfItsLargeResponse() throws {
         let reports = Mutex<[RequestStats]>([])
         var settings = EtcdServicesSettings()

@@ -1,4 +1,7 @@
 """Clients send more than the member can serve, or more than they are permitted to."""
+import os
+import time
+
 import grpc
 import pytest
 
@@ -95,6 +98,19 @@ def test_reads_that_wait_for_a_quorum_are_limited():
         results = [flood(reads, 200, 60_000, ()), flood(reads[:1], 40, 1 << 20, root)]
         follower.resume()
         assert [error for error, _ in results] == ["etcdserver: too many requests"] * 2
+
+
+def test_requests_that_end_together_do_not_flood_the_log():
+    """The requests wait for the entry of an invented token until their deadline. The text of each has 44 kB."""
+    with Server(flags=["--bcrypt-cost=4"]) as server, server.client() as client:
+        client.call("Auth/UserAdd", name=b"root", password=b"root")
+        client.call("Auth/UserGrantRole", user=b"root", role=b"root")
+        client.call("Auth/AuthEnable")
+        began = time.monotonic()
+        calls = [client.channel.unary_unary(RANGE).future(b"\x68\x01" * 2048, 60, [("token", "invented.99999")]) for _ in range(1000)]
+        assert {call.code() for call in calls} == {grpc.StatusCode.INVALID_ARGUMENT}
+        assert wait_until(lambda: any(record["msg"] == "request stats" for record in log_records(server.log)))
+        assert os.path.getsize(server.log) < 500_000 * (time.monotonic() - began)
 
 
 def test_a_follower_that_is_behind_checks_current_permissions():

@@ -333,9 +333,6 @@ extension EtcdMethod {
 }
 
 extension EtcdServices {
-    /// Maximum number of waiting requests that are executed per round of the loop.
-    private static let maxAdmittedCount = 256
-
     /// Returns true if a KV request or a request with a password may be executed now. Otherwise it is dispatched again
     /// when it is admitted.
     func admit(
@@ -352,8 +349,7 @@ extension EtcdServices {
     func executeWaitingRequests() {
         guard admission.waitingCount > 0 else { return }
         while let call = admission.nextExpired(now: node.now) { fail(call, .overloaded) }
-        for _ in 0..<Self.maxAdmittedCount {
-            guard let request = admission.next() else { return }
+        executeForOneTurn(next: admission.next) { request in
             unsafe execute(request.method, request.message.span.bytes, request.call)
         }
     }

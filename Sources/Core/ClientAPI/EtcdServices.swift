@@ -17,12 +17,15 @@ package struct EtcdServicesSettings: Sendable {
 
     /// Time in nanoseconds above which unary requests are reported.
     package var reportedRequestNanoseconds: UInt64 = 300_000_000
-    /// Receives the statistics of these requests, on the loop's thread.
+    /// Receives the statistics of a limited number of these requests (`RequestSampler`), on the loop's thread.
     package var reportRequest: @Sendable (RequestStats) -> Void = { _ in }
     /// Total cost in bytes of the lists in progress, above which further ones wait (`Admission`).
     package var capacityByteCount = 256 << 20
     /// Total size in bytes of a method's large requests that need no admission (`UnadmittedRequests`).
     package var maxUnadmittedByteCount = 32 << 20
+    /// Time in nanoseconds after which a tick executes no further request of a queue. A cheap flood can fill a queue
+    /// with expensive requests, which would otherwise delay the heartbeats.
+    package var queueTurnNanoseconds: UInt64 = 4_000_000
     /// Receives the client of a request that was rejected because of overload, and the number of all such requests.
     package var reportOverload: @Sendable (String, Int) -> Void = { _, _ in }
     /// The audit log; nil for none.
@@ -35,6 +38,9 @@ package struct EtcdServicesSettings: Sendable {
 ///
 /// Like the transport and the node, it belongs to the loop's thread.
 package final class EtcdServices: CallHandler {
+    /// Maximum number of requests of a queue that a tick executes.
+    private static let maxQueueTurnCount = 256
+
     let node: Node
     let settings: EtcdServicesSettings
     let decoder = MessageDecoder()
@@ -145,16 +151,29 @@ package final class EtcdServices: CallHandler {
     /// Executes waiting messages whose tokens are known now, and messages whose deadline has passed. The latter fail.
     private func executeEarlyMessages() {
         // One at a time, because executing a message can end other calls.
-        while let message = earlyMessages.takeReady(appliedIndex: node.appliedIndex, now: node.now) {
+        executeForOneTurn(next: { earlyMessages.takeReady(appliedIndex: node.appliedIndex, now: node.now) }) {
+            message in
             // The entry after the one in the token can create the token, too.
             if message.deadline > node.now, unsafe isEarly(message.call, message.method, message.bytes.span.bytes) {
-                continue
+                return
             }
             if let stream = stream(message.call) {
                 unsafe deliver(message.bytes.span.bytes, message.call, stream)
             } else {
                 unsafe execute(message.method, message.bytes.span.bytes, message.call)
             }
+        }
+    }
+
+    /// Executes the ready requests of a queue, until none is left or a limit of the turn is reached.
+    func executeForOneTurn<Request>(next: () -> Request?, _ execute: (Request) -> Void) {
+        // Most ticks have no ready request, and need not read the clock.
+        guard let first = next() else { return }
+        let end = transports.grpc.clockNanoseconds + settings.queueTurnNanoseconds
+        execute(first)
+        for _ in 1..<Self.maxQueueTurnCount {
+            guard transports.grpc.clockNanoseconds < end, let request = next() else { return }
+            execute(request)
         }
     }
 
@@ -266,7 +285,7 @@ package final class EtcdServices: CallHandler {
             now > start, now - start > settings.reportedRequestNanoseconds
         else { return nil }
         return journal.stats(
-            call, peer: transports[call].peer(call) ?? "", nanoseconds: now - start, response: response?.body,
+            call, peer: transports[call].peer(call) ?? "", now: now, response: response?.body,
             headerByteCount: response.map { responder.headerBytes(revision: $0.revision).count } ?? 0)
     }
 

@@ -14,6 +14,7 @@ struct RequestJournal {
     }
 
     private var entries: [Entry] = []
+    private var sampler = RequestSampler()
 
     /// Records the start of a call.
     ///
@@ -42,20 +43,58 @@ struct RequestJournal {
         return RequestText.text(entry.method, entry.summary)
     }
 
-    /// Returns the statistics of a call. `start` must not return nil for the call.
+    /// Returns the statistics of a call; nil if too many calls are reported. `start` must not return nil for the call.
     ///
     /// - Parameters:
+    ///   - now: End of the call, in nanoseconds on CLOCK_MONOTONIC.
     ///   - response: The encoded response without its header; nil for an error.
     ///   - headerByteCount: Size of the header.
-    func stats(
-        _ call: CallID, peer: String, nanoseconds: UInt64, response: Bytes?, headerByteCount: Int
-    ) -> RequestStats {
-        let entry = entries[call.arrayIndex]
-        var stats = RequestStats(method: entry.method, peer: peer, nanoseconds: nanoseconds)
+    mutating func stats(
+        _ call: CallID, peer: @autoclosure () -> String, now: UInt64, response: Bytes?, headerByteCount: Int
+    ) -> RequestStats? {
+        var entry = entries[call.arrayIndex]
+        switch sampler.decide(summaryByteCount: entry.summary.bytes.count, now: now) {
+        case .skip: return nil
+        case .reportWithoutText: entry.summary.removeBytes()
+        case .report: break
+        }
+        var stats = RequestStats(method: entry.method, peer: peer(), nanoseconds: now - entry.start)
         stats.setContent(
             entry.method, byteCount: entry.byteCount, entry.summary, response: response,
             headerByteCount: headerByteCount)
         return stats
+    }
+}
+
+/// Limits the time that the loop spends on the statistics of requests. Thousands of requests can end together, for
+/// example at a change of the leader, and the text of each can take milliseconds.
+///
+/// The numbers of requests are those of etcd's logger (v3.6 `client/pkg/logutil/zap.go`), which has no limit on text.
+struct RequestSampler {
+    enum Decision { case report, reportWithoutText, skip }
+
+    /// Number of requests that are reported in each second. Of the further requests, one in this number is reported.
+    static let maxCount = 100
+    /// Total size in bytes of the summaries that are converted to text in each second.
+    static let maxSummaryByteCount = 32 << 10
+
+    /// End of the current second, in nanoseconds on CLOCK_MONOTONIC.
+    private let periodEnd: UInt64
+    private var count = 0
+    private var byteCount = 0
+
+    init(periodEnd: UInt64 = 0) {
+        self.periodEnd = periodEnd
+    }
+
+    /// Counts a request that qualifies for a report.
+    mutating func decide(summaryByteCount: Int, now: UInt64) -> Decision {
+        if now >= periodEnd { self = RequestSampler(periodEnd: now + 1_000_000_000) }
+        count += 1
+        guard count <= Self.maxCount || count.isMultiple(of: Self.maxCount) else { return .skip }
+        guard byteCount + summaryByteCount <= Self.maxSummaryByteCount else { return .reportWithoutText }
+        byteCount += summaryByteCount
+        return .report
     }
 }
 
@@ -120,6 +159,12 @@ struct RequestSummary {
                 isComplete = false
             }
         }
+    }
+
+    /// Keeps only the counts.
+    mutating func removeBytes() {
+        bytes = []
+        isComplete = false
     }
 
     /// Copies a message up to the end of its last value.
