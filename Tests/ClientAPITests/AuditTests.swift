@@ -86,6 +86,23 @@ import Testing
         }
     }
 
+    @Test func aLargeRequestThatArrivesBeforeItsTokenIsRecordedWithItsKeys() throws {
+        try TestMember.with(services: records.settings) { member in
+            try member.enableAuthentication()
+            var request = put(Bytes(text: "key"))
+            request.value = Bytes(repeating: 0, count: EtcdServices.maxUncheckedByteCount)
+            let call = member.client.startUnary(
+                "/etcdserverpb.KV/Put", message: request.encoded(),
+                metadata: [GRPCMetadataEntry("token", "early.\(member.node.state.raft.log.appliedIndex.rawValue)")])
+            member.runUntilIdle()
+            var entry = InternalAuthenticateRequest()
+            (entry.name, entry.simpleToken) = (Bytes(text: "owner"), Bytes(text: "early"))
+            member.node.proposals.propose(Proposal(.authenticate, entry), RequestToken(.lock, 1))
+            _ = try member.result(of: call).get()
+            #expect(records.take().last?.contains(#""keys":[{"key":"key","access":"write"}],"user":"owner""#) == true)
+        }
+    }
+
     @Test func theLargeTransactionOfAStrangerIsNotExamined() throws {
         try TestMember.with(services: records.settings) { member in
             try member.enableAuthentication()

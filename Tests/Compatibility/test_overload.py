@@ -100,6 +100,25 @@ def test_reads_that_wait_for_a_quorum_are_limited():
         assert [error for error, _ in results] == ["etcdserver: too many requests"] * 2
 
 
+def test_audit_records_of_waiting_requests_need_little_memory(tmp_path):
+    """Each transaction has less than 1 KiB, and its record has 128 keys."""
+    def growth(flags):
+        with Cluster(["martlet"] * 2, Settings(election=10_000, flags=flags)) as cluster, cluster.leader().client() as client:
+            leader, follower = cluster.leader(), cluster.followers()[0]
+            follower.pause()
+            before = leader.memory()
+            calls = [client.channel.unary_unary("/etcdserverpb.KV/Txn").future(request, 60) for _ in range(1000)]
+            assert wait_until(lambda: leader.metric('grpc_server_started_total{grpc_method="Txn"') == len(calls))
+            after = leader.memory()
+            assert not any(call.done() for call in calls)
+            follower.resume()
+            return after - before
+
+    request = encode("etcdserverpb.TxnRequest", {"compare": [{"key": bytes([128 + number])} for number in range(127)],
+                                                 "success": [{"request_range": {"key": b"k"}}]})
+    assert growth([f"--audit-log={tmp_path}/audit.log"]) < growth([]) + 15_000_000
+
+
 def test_requests_that_end_together_do_not_flood_the_log():
     """The requests wait for the entry of an invented token until their deadline. The text of each has 44 kB."""
     with Server(flags=["--bcrypt-cost=4"]) as server, server.client() as client:

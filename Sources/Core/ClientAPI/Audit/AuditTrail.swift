@@ -42,14 +42,16 @@ final class AuditTrail {
     func largeMessageAccepted(_ call: CallID, _ method: EtcdMethod, _ message: RawSpan) {
         guard entries[call]?.lacksSubject == true else { return }
         entries[call]?.lacksSubject = false
-        entries[call]?.record.request += AuditSubject(method, message, decoder).members
+        entries[call]?.record.add(AuditSubject(method, message, decoder).members)
     }
 
     /// Writes the record of a unary call before its response is sent. Does nothing for other calls.
     func end(_ call: CallID, _ result: Result<Int64, EtcdError>) {
         guard var entry = entries.removeValue(forKey: call) else { return }
         if entry.lacksUser, case .user(let name, _) = responder.sender(of: call) {
-            entry.record.request.add("user", text: name)
+            var user: [JSONMember] = []
+            user.add("user", text: name)
+            entry.record.add(user)
         }
         write(entry.record, result)
     }
@@ -86,7 +88,7 @@ final class AuditTrail {
 
     private func write(_ record: AuditRecord, _ result: Result<Int64, EtcdError>) {
         var record = record
-        record.setResult(result)
+        record.add(result)
         output.write(record)
     }
 
@@ -113,27 +115,33 @@ final class AuditTrail {
 
 /// A record of the audit log: who sent which request, and its result. It contains no values, passwords or tokens.
 package struct AuditRecord: Equatable, Sendable {
-    /// The sender and the request as JSON members.
-    var request: [JSONMember]
-    /// The result as JSON members.
-    var result: [JSONMember] = []
+    /// The encoded JSON members, each after a comma. No limit counts the record of a waiting call, and a tree of JSON
+    /// values would need ten times as much memory.
+    private var members = Bytes()
+
+    init(request: [JSONMember]) { add(request) }
 
     /// Returns the record as a line of JSON, with a newline.
     ///
     /// - Parameter time: The current time in the format of the log.
     package func line(time: String) -> Bytes {
-        JSONValue.object([JSONMember("ts", .string(text: time))] + request + result).encoded() + [UInt8(ascii: "\n")]
+        Bytes(text: #"{"ts":"#) + JSONValue.string(text: time).encoded() + members + Bytes(text: "}\n")
     }
 
-    mutating func setResult(_ result: Result<Int64, EtcdError>) {
+    mutating func add(_ newMembers: [JSONMember]) {
+        guard !newMembers.isEmpty else { return }
+        let object = JSONValue.object(newMembers).encoded()
+        members.append(UInt8(ascii: ","))
+        members += object.dropFirst().dropLast()
+    }
+
+    mutating func add(_ result: Result<Int64, EtcdError>) {
         switch result {
         case .success(let revision):
-            self.result = [JSONMember("code", .string(text: "ok"))]
-            if revision != 0 { self.result.append(JSONMember("revision", .number(revision))) }
+            add([JSONMember("code", .string(text: "ok"))])
+            if revision != 0 { add([JSONMember("revision", .number(revision))]) }
         case .failure(let error):
-            self.result = [
-                JSONMember("code", .string(text: "\(error.code)")), JSONMember("error", .string(text: error.message)),
-            ]
+            add([JSONMember("code", .string(text: "\(error.code)")), JSONMember("error", .string(text: error.message))])
         }
     }
 }
