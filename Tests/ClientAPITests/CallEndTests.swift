@@ -113,3 +113,31 @@ import Watch
         }
     }
 }
+
+@Suite struct LeaderMonitorTests {
+    private let calls = (1...4).map { CallID(index: $0, generation: 0) }
+    private var monitor = LeaderMonitor(electionTimeoutNanoseconds: 10)
+
+    /// Returns the indexes of at most `count` streams that must end.
+    private mutating func tick(now: UInt64, hasLeader: Bool = false, count: Int) -> [UInt32] {
+        monitor.tick(now: now, hasLeader: hasLeader)
+        return (0..<count).compactMap { _ in monitor.nextExpired()?.index }
+    }
+
+    @Test mutating func streamsEndInSeveralTicks() {
+        for call in calls { monitor.add(call) }
+        let first = [0, 29, 30].map { tick(now: $0, count: 1) }
+        #expect(first == [[], [], [1]] && monitor.nextDeadline == 30)
+        monitor.remove(calls[1])
+        let rest = tick(now: 31, count: 4)
+        #expect(rest == [3, 4] && monitor.nextDeadline == .max)
+    }
+
+    @Test mutating func theRemainingStreamsContinueWithANewLeader() {
+        for call in calls { monitor.add(call) }
+        let before = [0, 30].map { tick(now: $0, count: 1) }
+        let after = tick(now: 31, hasLeader: true, count: 4)
+        let later = [32, 61, 62].map { tick(now: $0, count: 4) }
+        #expect(before == [[], [1]] && after.isEmpty && later == [[], [], [2, 3, 4]])
+    }
+}

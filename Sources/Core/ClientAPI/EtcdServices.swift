@@ -315,7 +315,8 @@ package final class EtcdServices: CallHandler {
     package func tick() {
         executeEarlyMessages()
         executeWaitingRequests()
-        for call in leaders.tick(now: node.now, hasLeader: node.hasLeader) { fail(call, .noLeader) }
+        leaders.tick(now: node.now, hasLeader: node.hasLeader)
+        executeForOneTurn(next: { leaders.nextExpired() }) { call in fail(call, .noLeader) }
     }
 
     /// Time of the next call of `tick` that is necessary, in nanoseconds of the monotonic clock.

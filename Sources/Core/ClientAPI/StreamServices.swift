@@ -263,6 +263,8 @@ final class ObserveService: StreamService {
 /// `server/etcdserver/api/v3rpc/interceptor.go`, `monitorLeader`).
 struct LeaderMonitor {
     private var calls: Set<CallID> = []
+    /// The streams that must end, in descending order. Some of them may have ended already.
+    private var expired: [CallID] = []
     /// Time since which there has been no leader, in nanoseconds of the monotonic clock; nil if there is one.
     private var leaderlessSince: UInt64?
     /// Time without a leader after which the streams end, in nanoseconds: three election timeouts.
@@ -286,17 +288,24 @@ struct LeaderMonitor {
         return leaderlessSince.map { $0 + timeout } ?? .max
     }
 
-    /// Returns the streams to end now, sorted by call ID.
-    mutating func tick(now: UInt64, hasLeader: Bool) -> [CallID] {
+    /// Determines the streams that must end. If a leader is elected before their turn, they continue.
+    mutating func tick(now: UInt64, hasLeader: Bool) {
         if hasLeader {
-            leaderlessSince = nil
-            return []
+            if leaderlessSince.take() != nil { expired = [] }
+            return
         }
         let start = leaderlessSince ?? now
         leaderlessSince = start
-        guard now >= start + timeout, !calls.isEmpty else { return [] }
-        defer { calls = [] }
-        return calls.sorted { ($0.index, $0.generation) < ($1.index, $1.generation) }
+        guard now >= start + timeout, expired.isEmpty else { return }
+        expired = calls.sorted { ($0.index, $0.generation) > ($1.index, $1.generation) }
+    }
+
+    /// Removes and returns the stream with the lowest call ID that must end; nil if there is none.
+    mutating func nextExpired() -> CallID? {
+        while let call = expired.popLast() {
+            if calls.remove(call) != nil { return call }
+        }
+        return nil
     }
 }
 
