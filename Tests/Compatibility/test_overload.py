@@ -6,6 +6,8 @@ import grpc
 import pytest
 
 from support.cluster import Cluster, Settings
+from support.http2 import DATA, RST_STREAM, frame, headers, message
+from support.http2_client import HTTP2Client
 from support.messages import encode
 from support.servers import Server, log_records, wait_until
 
@@ -117,6 +119,18 @@ def test_audit_records_of_waiting_requests_need_little_memory(tmp_path):
     request = encode("etcdserverpb.TxnRequest", {"compare": [{"key": bytes([128 + number])} for number in range(127)],
                                                  "success": [{"request_range": {"key": b"k"}}]})
     assert growth([f"--audit-log={tmp_path}/audit.log"]) < growth([]) + 15_000_000
+
+
+def test_a_reset_stream_ends_without_its_buffered_messages():
+    """No budget counts a stream that was reset, so it must not wait until its messages have been executed."""
+    stream_count, message_count = 20, 2000
+    with Server() as server, HTTP2Client(server.endpoint) as client:
+        streams = [client.open(headers(client.grpc_fields("Watch/Watch"))) for _ in range(stream_count)]
+        assert client.ping() and wait_until(lambda: server.metric("etcd_debugging_mvcc_watch_stream_total") == stream_count)
+        burst = message(encode("etcdserverpb.WatchRequest", {"progress_request": {}})) * message_count
+        client.send(b"".join(frame(DATA, 0, stream.number, burst) + frame(RST_STREAM, 0, stream.number, bytes([0, 0, 0, 8])) for stream in streams))
+        assert client.ping() and wait_until(lambda: server.metric("etcd_debugging_mvcc_watch_stream_total") == 0)
+        assert server.metric('grpc_server_msg_received_total{grpc_method="Watch"') < stream_count * message_count / 2
 
 
 def test_requests_that_end_together_do_not_flood_the_log():

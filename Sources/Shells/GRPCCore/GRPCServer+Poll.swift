@@ -129,7 +129,6 @@ extension GRPCServer {
         guard succeeded, let received = takeReceived(slot: slot) else {
             // Either the client sends no more messages, or the call has ended; its close event then follows at once.
             slots[slot].flags.insert(.halfClosed)
-            watchClose(slot: slot)
             if succeeded { handler.streamHalfClosed(call) }
             return
         }

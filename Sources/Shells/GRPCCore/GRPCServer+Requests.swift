@@ -38,6 +38,8 @@ extension GRPCServer {
         // The stream's messages wait for the turns of this connection.
         _ = connection(ofSlot: slot)
         countStart(slot: slot)
+        // Otherwise the core keeps a stream that was reset until all its messages are read, outside every budget.
+        watchClose(slot: slot)
         watchDeadline(slot: slot)
         handler.streamOpened(call, method: index)
         startRead(slot: slot)

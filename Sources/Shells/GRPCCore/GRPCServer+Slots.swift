@@ -84,17 +84,11 @@ extension GRPCServer {
         start(MARTLET_RECEIVE_CLOSE, slot: slot, event: .close)
     }
 
-    /// Requests the next message of a bidirectional stream, or a notification of its end if no message is wanted or
-    /// expected.
-    ///
-    /// A pending request for a message also completes when the stream ends.
+    /// Requests the next message of a bidirectional stream, if one is wanted and expected.
     func startRead(slot: Int) {
-        let flags = slots[slot].flags
-        guard slots[slot].phase == .open, !flags.contains(.readInFlight) else { return }
-        guard flags.isDisjoint(with: [.readsPaused, .halfClosed]) else {
-            watchClose(slot: slot)
-            return
-        }
+        guard slots[slot].phase == .open,
+            slots[slot].flags.isDisjoint(with: [.readInFlight, .readsPaused, .halfClosed])
+        else { return }
         slots[slot].flags.insert(.readInFlight)
         start(MARTLET_RECEIVE_MESSAGE, slot: slot, event: .read)
     }
