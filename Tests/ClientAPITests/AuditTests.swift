@@ -70,27 +70,14 @@ import Testing
         }
     }
 
-    /// The user is unknown until the member applies the entry that creates the token.
-    @Test func aRequestThatArrivesBeforeItsTokenIsRecordedWithItsUser() throws {
-        try TestMember.with(services: records.settings) { member in
-            try member.enableAuthentication()
-            let call = member.client.startUnary(
-                "/etcdserverpb.KV/Put", message: put(Bytes(text: "key")).encoded(),
-                metadata: [GRPCMetadataEntry("token", "early.\(member.node.state.raft.log.appliedIndex.rawValue)")])
-            member.runUntilIdle()
-            var entry = InternalAuthenticateRequest()
-            (entry.name, entry.simpleToken) = (Bytes(text: "owner"), Bytes(text: "early"))
-            member.node.proposals.propose(Proposal(.authenticate, entry), RequestToken(.lock, 1))
-            _ = try member.result(of: call).get()
-            #expect(records.take().last?.contains(#""user":"owner","code":"ok""#) == true)
-        }
-    }
-
-    @Test func aLargeRequestThatArrivesBeforeItsTokenIsRecordedWithItsKeys() throws {
+    /// The user is unknown until the member applies the entry that creates the token. A large request is not decoded
+    /// before that.
+    @Test(arguments: [1, EtcdServices.maxUncheckedByteCount])
+    func aRequestThatArrivesBeforeItsTokenIsRecordedWithItsKeysAndUser(valueByteCount: Int) throws {
         try TestMember.with(services: records.settings) { member in
             try member.enableAuthentication()
             var request = put(Bytes(text: "key"))
-            request.value = Bytes(repeating: 0, count: EtcdServices.maxUncheckedByteCount)
+            request.value = Bytes(repeating: 0, count: valueByteCount)
             let call = member.client.startUnary(
                 "/etcdserverpb.KV/Put", message: request.encoded(),
                 metadata: [GRPCMetadataEntry("token", "early.\(member.node.state.raft.log.appliedIndex.rawValue)")])
@@ -99,7 +86,8 @@ import Testing
             (entry.name, entry.simpleToken) = (Bytes(text: "owner"), Bytes(text: "early"))
             member.node.proposals.propose(Proposal(.authenticate, entry), RequestToken(.lock, 1))
             _ = try member.result(of: call).get()
-            #expect(records.take().last?.contains(#""keys":[{"key":"key","access":"write"}],"user":"owner""#) == true)
+            let line = try #require(records.take().last)
+            #expect(line.contains(#""keys":[{"key":"key","access":"write"}],"user":"owner","code":"ok""#))
         }
     }
 
