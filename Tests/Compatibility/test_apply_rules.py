@@ -76,6 +76,9 @@ def members_fixture(request, tmp_path_factory):
              "--bcrypt-cost", "4", "--max-txn-ops", "10000"]
     cluster = Cluster(["martlet", request.param, request.param], Settings(scheme="https", election=1000, flags=flags))
     cluster.members[0].extra = flags_like(request.param)
+    # Otherwise, a slow etcd formats the request of test_deep_transactions for a warning, which takes seconds and counts towards its timeout.
+    for member in cluster.members[1:]:
+        member.extra = ["--warning-apply-duration=1h" if is_since(request.param, "3.6") else "--experimental-warning-apply-duration=1h"]
     with cluster, contextlib.ExitStack() as stack:
         yield Members(request.param, [stack.enter_context(member.client()) for member in cluster.members])
 
@@ -174,7 +177,7 @@ def test_deep_transactions(members):
         return data
 
     def send(member, key):
-        # etcd needs about 4 s of CPU time for this call even without Martlet, most of it after the apply.
+        # etcd needs about 4 s of CPU time for this call even without Martlet, to encode the request and the response.
         return members.clients[member].unary("/etcdserverpb.KV/Txn", deep(put(key)), timeout=120, metadata=(("token", members.tokens["alice"]),))[1]
 
     before = members.states()[0][0]
