@@ -12,7 +12,7 @@ internal import Store
 protocol StreamService: AnyObject {
     /// Called when a client opens a stream.
     func opened(_ call: CallID)
-    /// Returns whether the client's next message may be read. By default, it may.
+    /// Returns whether the client's next message may be read. Called only for bidirectional streams.
     func acceptsMessage(_ call: CallID) -> Bool
     /// Processes a message from the client. An error ends the client's messages.
     func received(_ message: RawSpan, _ call: CallID) throws(EtcdError)
@@ -35,7 +35,9 @@ enum StreamState: Equatable {
 
 extension StreamService {
     func opened(_ call: CallID) {}
-    func acceptsMessage(_ call: CallID) -> Bool { true }
+    func acceptsMessage(_ call: CallID) -> Bool {
+        unreachable("the service of a bidirectional stream decides about its messages")
+    }
     func requestsEnded(_ call: CallID, error: EtcdError?) -> StreamState { error.map { .failed($0) } ?? .open }
 
     /// Decodes a message of a stream. Errors have grpc-go's text for streams, which differs from that for unary calls.
