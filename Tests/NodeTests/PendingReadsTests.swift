@@ -22,8 +22,15 @@ import Testing
     }
 
     private func take(_ reads: inout PendingReads, at index: UInt64) -> [RequestToken] {
-        reads.takeReady(appliedIndex: LogIndex(index)).compactMap {
-            if case .range(_, _, let token) = $0 { token } else { nil }
+        reads.takeCompleted(appliedIndex: LogIndex(index)).compactMap {
+            if case .range(_, _, let token) = $0.read, case .success = $0.result { token } else { nil }
+        }
+    }
+
+    /// Returns the failure of each read in the next round, or nil for its success.
+    private func failures(_ reads: inout PendingReads) -> [PendingReads.Failure?] {
+        reads.takeCompleted(appliedIndex: LogIndex(5)).map {
+            if case .failure(let why) = $0.result { why } else { nil }
         }
     }
 
@@ -41,7 +48,7 @@ import Testing
     @Test func anUnreachableIndexBlocksOnlyItsOwnReads() {
         var reads = acknowledged(1 << 60, 9)
         #expect(take(&reads, at: 9) == [second])
-        #expect(reads.takeExpired(now: 10).count == 1)
+        #expect(reads.failExpired(now: 10) == true && failures(&reads) == [.timeout])
         #expect(take(&reads, at: 1 << 61) == [])
     }
 
@@ -52,7 +59,7 @@ import Testing
     }
 
     /// The cancelled reads once took quadratic time.
-    @Test func onlyReadsOfTheStoreWaitForALaterRound() {
+    @Test func otherReadsDoNotWaitBehindThoseOfTheStore() {
         var reads = PendingReads()
         let tokens = (0..<200_000).map { RequestToken(.call, $0) }
         for token in tokens { reads.add(.range(RangeRequest(), .anonymous, token), for: token, deadline: 10) }
@@ -60,11 +67,37 @@ import Testing
         reads.add(.other { _ in }, for: nil, deadline: 10)
         reads.requested(1, now: 0)
         reads.received(1, index: LogIndex(5))
-        #expect(
-            reads.takeReady(appliedIndex: LogIndex(5)).map(\.readsStore) == repeatElement(true, count: 128) + [false])
-        #expect(reads.nextDeadline == 0 && reads.takeExpired(now: 10).isEmpty)
+        let round = reads.takeCompleted(appliedIndex: LogIndex(5))
+        #expect(round.map(\.read.readsStore) == repeatElement(true, count: 128) + [false])
+        #expect(reads.nextDeadline == 0 && reads.failExpired(now: 10) == false)
         reads.cancel(tokens[199_999])
         #expect(take(&reads, at: 5) == Array(tokens.suffix(99).dropLast()) && reads.nextDeadline == .max)
+    }
+
+    /// Otherwise, the reads that have waited for a quorum block the loop for seconds.
+    @Test(arguments: [nil, PendingReads.Failure.timeout, .leaderChanged])
+    func manyReadsEndInRounds(failure: PendingReads.Failure?) {
+        var reads = PendingReads()
+        for _ in 0..<2500 { reads.add(.other { _ in }, for: nil, deadline: 10) }
+        reads.requested(1, now: 0)
+        switch failure {
+        case nil: reads.received(1, index: LogIndex(5))
+        case .timeout: #expect(reads.failExpired(now: 10) == true)
+        case .leaderChanged: reads.failRequested()
+        }
+        for count in [1024, 1024, 452] {
+            #expect(failures(&reads) == Array(repeating: failure, count: count))
+            #expect(reads.nextDeadline == (reads.isEmpty ? .max : 0))
+        }
+    }
+
+    /// Reads keep their deadline when they wait again for a new leader. Adding them once took quadratic time.
+    @Test func aLaterReadCanTimeOutFirst() {
+        var reads = PendingReads()
+        for deadline in (1...UInt64(200_000)).reversed() { reads.add(.other { _ in }, for: nil, deadline: deadline) }
+        #expect(reads.nextDeadline == 1)
+        #expect(reads.failExpired(now: 2) == true && failures(&reads) == [.timeout, .timeout])
+        #expect(reads.nextDeadline == 3)
     }
 
     @Test func readsWithTheSameIndexStartTogether() {

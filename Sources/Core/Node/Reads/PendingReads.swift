@@ -37,18 +37,51 @@ struct PendingReads {
         case other(UInt64)
     }
 
+    /// A read whose wait is over.
+    struct Completed {
+        var read: Read
+        var result: Result<Void, Failure>
+    }
+
     private struct Waiting {
         var key: Key
         var deadline: UInt64
+        var readsStore: Bool
     }
+
+    /// Reads in the order of their arrival. One that has already waited elsewhere can have an earlier deadline than the
+    /// previous ones.
+    private struct Group {
+        private(set) var reads: [Waiting] = []
+        /// The earliest deadline.
+        private(set) var deadline = UInt64.max
+
+        var isEmpty: Bool { reads.isEmpty }
+
+        mutating func append(_ read: Waiting) {
+            reads.append(read)
+            deadline = min(deadline, read.deadline)
+        }
+
+        mutating func takeExpired(now: UInt64) -> [Waiting] {
+            guard deadline <= now else { return [] }
+            let expired = reads.filter { $0.deadline <= now }
+            reads.removeAll { $0.deadline <= now }
+            deadline = reads.reduce(.max) { min($0, $1.deadline) }
+            return expired
+        }
+    }
+
+    /// Reads whose wait is over, in order. They no longer time out.
+    private typealias Backlog = Deque<(key: Key, result: Result<Void, Failure>)>
 
     /// All reads. The queues below keep the key of a cancelled read until its index or deadline is reached.
     private var readsByKey: [Key: Read] = [:]
     private var otherCount: UInt64 = 0
     /// Reads that arrived after the last request for a read index.
-    private var arrived: [Waiting] = []
+    private var arrived = Group()
     /// Reads that wait for the requested read index.
-    private var requested: [Waiting] = []
+    private var requested = Group()
     /// Contexts of the requests for this read index, including retries. Any of them may receive the response. Empty if
     /// there is no request.
     private var contexts: [UInt64] = []
@@ -56,16 +89,21 @@ struct PendingReads {
     private(set) var nextRetry: UInt64 = 0
     /// Reads whose read index is known but not applied yet. Each group waits only for its own index. If they all waited
     /// for the newest one, a member that is always slightly behind would never serve them.
-    private var indexed: [(index: LogIndex, reads: [Waiting])] = []
-    /// Reads of the store whose index is applied, in order. They no longer time out.
-    private var backlog: Deque<Key> = []
+    private var indexed: [(index: LogIndex, group: Group)] = []
+    /// Reads of the store whose index is applied.
+    private var storeBacklog = Backlog()
+    /// Other reads, such as the renewal of a lease, and all failures. They never wait behind reads of the store.
+    private var otherBacklog = Backlog()
 
     /// Time after which a request without a response is repeated, in nanoseconds (etcd v3.6
     /// `server/etcdserver/read/read.go`, `readIndexRetryTime`).
     static let retryNanoseconds: UInt64 = 500_000_000
     /// Maximum number of reads of the store that start together. Each can take a millisecond, and thousands can share a
     /// read index.
-    static let maxReadyCount = 128
+    static let maxStoreCount = 128
+    /// The same for all other reads, and for failures. Each takes about 10 microseconds, and 100,000 can wait for a
+    /// quorum.
+    static let maxOtherCount = 1024
 
     var isEmpty: Bool { readsByKey.isEmpty }
     var isReadIndexRequested: Bool { !contexts.isEmpty }
@@ -76,9 +114,7 @@ struct PendingReads {
     /// Time of the next retry or timeout; 0 if there is a backlog.
     var nextDeadline: UInt64 {
         if hasBacklog { return 0 }
-        if arrived.isEmpty, requested.isEmpty, indexed.isEmpty { return .max }
-        var deadline = min(arrived.first?.deadline ?? .max, requested.first?.deadline ?? .max)
-        for group in indexed { deadline = min(deadline, group.reads.first?.deadline ?? .max) }
+        let deadline = indexed.reduce(min(arrived.deadline, requested.deadline)) { min($0, $1.group.deadline) }
         return isReadIndexRequested ? min(deadline, nextRetry) : deadline
     }
 
@@ -89,19 +125,11 @@ struct PendingReads {
         if token == nil { otherCount += 1 }
         let key = token.map(Key.request) ?? .other(otherCount)
         readsByKey[key] = read
-        var index = arrived.count
-        // Only a read that has already waited elsewhere can have an earlier deadline than the previous ones.
-        while index > 0, arrived[index - 1].deadline > deadline { index -= 1 }
-        arrived.insert(Waiting(key: key, deadline: deadline), at: index)
+        arrived.append(Waiting(key: key, deadline: deadline, readsStore: read.readsStore))
     }
 
     /// Removes the read of a request, if it has one.
     mutating func cancel(_ token: RequestToken) { readsByKey[.request(token)] = nil }
-
-    /// Removes and returns the reads that have not been cancelled.
-    private mutating func take(_ waiting: [Waiting]) -> [Read] {
-        waiting.compactMap { readsByKey.removeValue(forKey: $0.key) }
-    }
 
     /// Records a request for a read index: a new one for all arrived reads, or a retry.
     mutating func requested(_ context: UInt64, now: UInt64) {
@@ -118,54 +146,53 @@ struct PendingReads {
     /// Records the read index for the reads that requested it. They must see all entries up to `index`.
     mutating func received(_ context: UInt64, index: LogIndex) {
         guard contexts.contains(context) else { return }
-        indexed.append((index, requested))
-        requested = []
+        indexed.append((index, exchange(&requested, with: Group())))
         contexts.removeAll(keepingCapacity: true)
     }
 
-    /// Cancels the pending request for a read index after a change of the leader. Removes and returns its reads.
-    mutating func takeRequested() -> [Read] {
+    /// Cancels the pending request for a read index after a change of the leader. Its reads fail.
+    mutating func failRequested() {
         contexts.removeAll(keepingCapacity: true)
-        return take(exchange(&requested, with: []))
+        fail(exchange(&requested, with: Group()).reads, .leaderChanged)
     }
 
-    /// Whether reads of the store are ready, but wait for a later round.
-    var hasBacklog: Bool { !backlog.isEmpty }
+    /// Lets the reads fail that have timed out. Returns true if there are any that were not cancelled.
+    mutating func failExpired(now: UInt64) -> Bool {
+        if arrived.isEmpty, requested.isEmpty, indexed.isEmpty, contexts.isEmpty { return false }
+        var expired = arrived.takeExpired(now: now) + requested.takeExpired(now: now)
+        for position in indexed.indices { expired += indexed[position].group.takeExpired(now: now) }
+        indexed.removeAll { $0.group.isEmpty }
+        if requested.isEmpty { contexts.removeAll(keepingCapacity: true) }
+        fail(expired, .timeout)
+        return expired.contains { readsByKey[$0.key] != nil }
+    }
 
-    /// Removes and returns the reads whose read index is applied. At most `maxReadyCount` of them read the store, so
-    /// that others, such as the renewal of a lease, never wait behind them.
-    mutating func takeReady(appliedIndex: LogIndex) -> [Read] {
-        var ready: [Read] = []
-        while ready.count < Self.maxReadyCount, let key = backlog.popFirst() {
-            if let read = readsByKey.removeValue(forKey: key) { ready.append(read) }
-        }
-        while let group = indexed.firstIndex(where: { $0.index <= appliedIndex }) {
-            for waiting in indexed.remove(at: group).reads {
-                if ready.count >= Self.maxReadyCount, readsByKey[waiting.key]?.readsStore == true {
-                    backlog.append(waiting.key)
-                } else if let read = readsByKey.removeValue(forKey: waiting.key) {
-                    ready.append(read)
-                }
+    private mutating func fail(_ reads: [Waiting], _ failure: Failure) {
+        for read in reads { otherBacklog.append((read.key, .failure(failure))) }
+    }
+
+    /// Whether completed reads wait for a later round.
+    var hasBacklog: Bool { !storeBacklog.isEmpty || !otherBacklog.isEmpty }
+
+    /// Removes and returns one round of the reads that have failed, or whose read index is applied.
+    mutating func takeCompleted(appliedIndex: LogIndex) -> [Completed] {
+        while let position = indexed.firstIndex(where: { $0.index <= appliedIndex }) {
+            for read in indexed.remove(at: position).group.reads {
+                let entry: Backlog.Element = (read.key, .success(()))
+                if read.readsStore { storeBacklog.append(entry) } else { otherBacklog.append(entry) }
             }
         }
-        return ready
+        guard hasBacklog else { return [] }
+        return Self.take(Self.maxStoreCount, from: &storeBacklog, &readsByKey)
+            + Self.take(Self.maxOtherCount, from: &otherBacklog, &readsByKey)
     }
 
-    /// Removes and returns the reads that have timed out.
-    mutating func takeExpired(now: UInt64) -> [Read] {
-        if arrived.isEmpty, requested.isEmpty, indexed.isEmpty, contexts.isEmpty { return [] }
-        var expired = Self.takeExpired(&arrived, now) + Self.takeExpired(&requested, now)
-        for group in indexed.indices { expired += Self.takeExpired(&indexed[group].reads, now) }
-        indexed.removeAll { $0.reads.isEmpty }
-        if requested.isEmpty { contexts.removeAll(keepingCapacity: true) }
-        return take(expired)
-    }
-
-    /// - Parameter reads: Sorted by deadline.
-    private static func takeExpired(_ reads: inout [Waiting], _ now: UInt64) -> [Waiting] {
-        guard let first = reads.first, first.deadline <= now else { return [] }
-        let count = reads.firstIndex { $0.deadline > now } ?? reads.count
-        defer { reads.removeFirst(count) }
-        return Array(reads[..<count])
+    /// Removes and returns up to `maxCount` reads that have not been cancelled.
+    private static func take(_ maxCount: Int, from backlog: inout Backlog, _ reads: inout [Key: Read]) -> [Completed] {
+        var completed: [Completed] = []
+        while completed.count < maxCount, let (key, result) = backlog.popFirst() {
+            if let read = reads.removeValue(forKey: key) { completed.append(Completed(read: read, result: result)) }
+        }
+        return completed
     }
 }

@@ -92,11 +92,16 @@ package final class Reads: Component {
         if !pending.hasBacklog { startReads() }
     }
 
-    /// Requests a read index for newly arrived reads, and starts the reads whose index is applied.
+    /// Requests a read index for newly arrived reads, and continues one round of those whose wait is over.
     private func startReads() {
         // Without a leader, the reads keep waiting.
         if pending.needsReadIndex { try? requestReadIndex() }
-        for read in pending.takeReady(appliedIndex: state.raft.log.appliedIndex) { start(read) }
+        for completed in pending.takeCompleted(appliedIndex: state.raft.log.appliedIndex) {
+            switch completed.result {
+            case .success: start(completed.read)
+            case .failure(let failure): fail(completed.read, failure)
+            }
+        }
     }
 
     private func start(_ read: PendingReads.Read) {
@@ -125,19 +130,17 @@ package final class Reads: Component {
 
     var nextDeadline: UInt64 { pending.nextDeadline }
 
-    /// Rejects the reads that have timed out, and requests the read index again if there was no response in time. The
-    /// request or the response may have been lost.
+    /// Ends the wait of the reads that have timed out, and requests the read index again if there was no response in
+    /// time. The request or the response may have been lost.
     func tick() {
         let isRequested = pending.isReadIndexRequested
-        let expired = pending.takeExpired(now: state.now)
-        if !expired.isEmpty {
+        if pending.failExpired(now: state.now) {
             // All of them waited for the same read index, or for a leader.
             if isRequested {
                 state.measurements.slowReadIndexCount &+= 1
             } else {
                 state.measurements.failedReadIndexCount &+= 1
             }
-            for read in expired { fail(read, .timeout) }
         }
         guard pending.isReadIndexRequested, state.now >= pending.nextRetry else { return }
         reached(.nodeReadIndexRetried)
@@ -153,7 +156,7 @@ package final class Reads: Component {
         guard pending.isReadIndexRequested else { return }
         reached(.nodeReadsFailedAtLeaderChange)
         state.measurements.failedReadIndexCount &+= 1
-        for read in pending.takeRequested() { fail(read, .leaderChanged) }
+        pending.failRequested()
     }
 
     private func fail(_ read: PendingReads.Read, _ failure: PendingReads.Failure) {
