@@ -191,6 +191,7 @@ import Testing
         #expect(node.applier.cluster.removedMembers.map(\.rawValue) == [Self.ids[0], Self.ids[1]])
         #expect(
             member.readyCount == 1 && node.mvcc.currentRevision == 2, "entries that may not be committed are dropped")
+        #expect(member.notes.contains("discarding uncommitted WAL entries: 1 after entry 5"))
         let token = member.put("more")
         member.settle()
         #expect(try #require(member.reply(to: token)).get().revision == 3)
@@ -200,6 +201,7 @@ import Testing
             again.settle()
             #expect(again.readyCount == 1 && again.node.mvcc.currentRevision == 3)
             #expect(again.node.applier.cluster.isAlone(node.memberID))
+            #expect(!again.notes.contains { $0.hasPrefix("discarding") })
             again.close()
         }
     }

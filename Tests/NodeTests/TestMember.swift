@@ -22,6 +22,8 @@ final class TestMember {
     let disk: SimulatedDisk
     let clock: SimulatedClock
     let node: Node
+    /// The warnings of its start.
+    let notes: [String]
     let writer: WALWriter
     var logJobs: [LogJob] = []
     var commitJob: CommitJob?
@@ -74,6 +76,7 @@ final class TestMember {
             unixNanoseconds: clock.unixNanoseconds())
         node = opened.node
         writer = opened.writer
+        notes = opened.notes
         if isStarted {
             node.start()
             pump()

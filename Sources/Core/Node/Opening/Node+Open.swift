@@ -83,7 +83,7 @@ struct NodeOpening {
         var replay = Replay(maxUncommittedByteCount: settings.maxUncommittedByteCount)
         try replay.apply(log.committedEntries, to: applier)
         if settings.forcesNewCluster {
-            try replay.apply(try forceNewCluster(&log, applier.cluster), to: applier)
+            try replay.apply(try forceNewCluster(&log, applier.cluster, notes: &notes), to: applier)
             guard applier.cluster.isAlone(MemberID(log.metadata.nodeID)) else {
                 throw .inconsistent("the other members cannot be removed from the cluster")
             }

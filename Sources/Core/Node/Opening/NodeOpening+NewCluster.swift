@@ -10,14 +10,17 @@ extension NodeOpening {
     /// Writes entries that make this member a voter and remove all others. They are committed without votes of the
     /// other members.
     ///
+    /// - Parameter notes: Receives a warning if entries are dropped.
     /// - Returns: The entries to apply.
-    func forceNewCluster(_ log: inout OpenLog, _ cluster: Cluster) throws(NodeError) -> ArraySlice<RaftEntry> {
+    func forceNewCluster(
+        _ log: inout OpenLog, _ cluster: Cluster, notes: inout [String]
+    ) throws(NodeError) -> ArraySlice<RaftEntry> {
         let own = MemberID(log.metadata.nodeID)
         guard !cluster.isRemoved(own) else { throw .removed }
         // A new commit index alone is not synced, so the store may know a later one than the log.
         log.hardState.commit = max(log.hardState.commit, store.appliedIndex.rawValue)
         let applied = log.committedEntries.endIndex
-        keepOrDropUncommitted(&log, isSoleVoter: cluster.confState.isSoleVoter(own))
+        notes += keepOrDropUncommitted(&log, isSoleVoter: cluster.confState.isSoleVoter(own))
         let first = log.lastIndex + 1
         // Use a later term than the dropped entries: a log must not contain two different entries with the same index
         // and term.
@@ -48,10 +51,13 @@ extension NodeOpening {
     /// Drops the entries that may not be committed; new entries then replace them. Exception: if this member was the
     /// only voter, all entries before the first membership change are committed, even if the log does not say so yet.
     /// They are kept, because clients may have received responses.
-    private func keepOrDropUncommitted(_ log: inout OpenLog, isSoleVoter: Bool) {
+    private func keepOrDropUncommitted(_ log: inout OpenLog, isSoleVoter: Bool) -> [String] {
         let keptCount = isSoleVoter ? log.uncommittedEntries.prefix { $0.type == .normal }.count : 0
-        log.entries.removeLast(log.uncommittedEntries.count - keptCount)
+        let droppedCount = log.uncommittedEntries.count - keptCount
+        log.entries.removeLast(droppedCount)
         if keptCount > 0 { log.hardState.commit = log.lastIndex }
+        guard droppedCount > 0 else { return [] }
+        return ["discarding uncommitted WAL entries: \(droppedCount) after entry \(log.lastIndex)"]
     }
 }
 
