@@ -6,7 +6,7 @@ import PackageDescription
 func modules() -> [Target] {
     [
         // Messages, interfaces and utilities
-        base("Primitives", uses: "CChecksums COpenSSL"),
+        base("Primitives", uses: "CChecksums COpenSSL DequeModule"),
         base("Environment", uses: "Primitives"),
         base("HTTPMessages", uses: "Primitives"),
         base("EtcdMessages", uses: "Primitives CEtcdMessages"),
@@ -50,7 +50,7 @@ func modules() -> [Target] {
 // The tests of each module, in Tests/<module>Tests, and the other modules that they use.
 func tests() -> [Target] {
     [
-        tests(of: "Primitives"),
+        tests(of: "Primitives", use: "Environment"),
         tests(of: "Environment"),
         tests(of: "HTTPMessages"),
         tests(of: "EtcdMessages", use: "Environment GoldenData"),

@@ -389,12 +389,14 @@ def test_probes_beside_watches_of_the_gateway(tmp_path: Path) -> None:
         check("a probe succeeds beside 4,200 watches of the gateway", not problem, problem)
 
 
-def test_signed_tokens_of_the_gateway_take_turns(tmp_path: Path) -> None:
+@pytest.mark.parametrize("protocol", ["gRPC", "gateway"])
+def test_signed_tokens_of_the_gateway_take_turns(protocol: str, tmp_path: Path) -> None:
     """All requests end in one packet, and each signature takes more than a millisecond."""
     certificates = Certificates(str(tmp_path))
     openssl("ecparam", "-name", "secp521r1", "-genkey", "-noout", "-out", "tokens.key", cwd=str(tmp_path))
     with SecureServer(certificates, ["--auth-token", f"jwt,priv-key={tmp_path}/tokens.key,sign-method=ES512"]) as server, \
-            HTTP2Client(server.endpoint, certificates.context("h2")) as client:
+            HTTP2Client(server.endpoint, certificates.context("h2")) as client, \
+            HTTP2Client(server.endpoint, certificates.context("h2"), source="127.0.0.2") as other:
         client.call("Auth/UserAdd", name=b"root", password=b"p")
         client.call("Auth/UserGrantRole", user=b"root", role=b"root")
         client.call("Auth/AuthEnable")
@@ -404,9 +406,12 @@ def test_signed_tokens_of_the_gateway_take_turns(tmp_path: Path) -> None:
         client.send(b"".join(frame(DATA, END_STREAM, stream.number) for stream in streams))
         assert client.finish(streams[0]).status == 401, client
         count = 0
-        while not streams[-1].is_closed and client.call("Auth/AuthStatus").is_closed:
+        while not streams[-1].is_closed:
+            assert client.call("Auth/AuthStatus").is_closed, client
+            if protocol == "gateway":
+                assert other.finish(other.start_request("POST", "/v3/auth/status", b"{}")).status, other
             count += 1
-        check("at least 100 gRPC calls succeed one after another between 2,000 requests with forged tokens", count >= 100, count)
+        check(f"at least 100 {protocol} calls succeed one after another between 2,000 requests with forged tokens", count >= 100, count)
 
 
 @pytest.mark.parametrize("kind", ["unread ranges", "unread events", "header fields", "bodies"])

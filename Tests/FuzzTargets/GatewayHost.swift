@@ -27,9 +27,9 @@ final class GatewayHost {
 
     init(_ gateway: JSONGateway = standard, base: FuzzTransport, _ traffic: Traffic) {
         (self.gateway, self.traffic) = (gateway, traffic)
-        port = GatewayPort(gateway: gateway) { [events] in events.put($0) }
-        transport = GatewayTransport(gateway: gateway, clock: { base.clockNanoseconds }, counter: counter) { [events] in
-            events.put($0)
+        port = GatewayPort(gateway: gateway) { [events] event, _ in events.put(event) }
+        transport = GatewayTransport(gateway: gateway, clock: { base.clockNanoseconds }, counter: counter) {
+            [events] event, _ in events.put(event)
         }
     }
 

@@ -32,6 +32,8 @@ package struct HTTPExchange: Sendable {
     package var request: HTTPRequest
     /// Address of the client in the format of the gRPC core, such as `ipv4:127.0.0.1:49152`.
     package let peer: String
+    /// The client's `ConnectionOrigin.network`, which determines its share of the server's time.
+    package let network: UInt64
     /// Whether the client has presented a certificate, which the server has verified.
     package let hasVerifiedClient: Bool
     /// Asks the server to report the client's next message. Nil if the client sends no messages, but a request body.
@@ -40,12 +42,13 @@ package struct HTTPExchange: Sendable {
 
     /// - Parameter deliver: Receives a closure that creates a part. A server calls it on its own thread.
     package init(
-        _ request: HTTPRequest, peer: String, hasVerifiedClient: Bool = false,
+        _ request: HTTPRequest, peer: String, network: UInt64 = 0, hasVerifiedClient: Bool = false,
         requestMessage: (@Sendable () -> Void)? = nil,
         deliver: @escaping @Sendable (@escaping @Sendable () -> Part) -> Void
     ) {
         self.request = request
         self.peer = peer
+        self.network = network
         self.hasVerifiedClient = hasVerifiedClient
         self.requestMessage = requestMessage
         self.deliver = deliver

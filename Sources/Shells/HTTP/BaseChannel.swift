@@ -132,6 +132,9 @@ extension ChannelHandlerContext {
     /// Whether the client has presented a certificate. The handshake fails unless it is valid.
     var hasVerifiedClient: Bool { origin?.commonName != nil }
 
+    /// The client's `ConnectionOrigin.network`.
+    var network: UInt64 { origin?.network ?? 0 }
+
     /// The client's address in the format of `CallTransport.peer`.
     var peerAddress: String { origin?.peer ?? "unix:" }
 }

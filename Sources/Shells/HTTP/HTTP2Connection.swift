@@ -166,7 +166,7 @@ final class HTTP2Connection: ChannelDuplexHandler {
         case .request(let fields):
             let isFurther = exchange(&hasHadStream, with: true)
             table.setWaiting(id, false)
-            guard let slot = table.reserve(from: context.origin?.network ?? 0, isFurtherStream: isFurther) else {
+            guard let slot = table.reserve(from: context.network, isFurtherStream: isFurther) else {
                 session.reset(number, .refusedStream)
                 return table.setWaiting(id, streams.isEmpty)
             }

@@ -69,7 +69,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         output = OutputProgress(settings)
     }
 
-    var network: UInt64 { context?.origin?.network ?? 0 }
+    var network: UInt64 { context?.network ?? 0 }
 
     // MARK: Lifecycle
 
@@ -305,7 +305,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
             let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
             let eventLoop = context.eventLoop
             let exchange = HTTPExchange(
-                content, peer: context.peerAddress, hasVerifiedClient: context.hasVerifiedClient
+                content, peer: context.peerAddress, network: network, hasVerifiedClient: context.hasVerifiedClient
             ) { [requestCount] make in
                 eventLoop.execute { if bound.value.requestCount == requestCount { bound.value.send(make()) } }
             }

@@ -146,7 +146,7 @@ final class WebSocketConnection: ChannelInboundHandler {
             }
         }
         let exchange = HTTPExchange(
-            request, peer: context.peerAddress, hasVerifiedClient: context.hasVerifiedClient,
+            request, peer: context.peerAddress, network: context.network, hasVerifiedClient: context.hasVerifiedClient,
             requestMessage: action.isStream ? requestMessage : nil
         ) { make in eventLoop.execute { bound.value.send(make()) } }
         state = .exchanging(observer: action.open(exchange))

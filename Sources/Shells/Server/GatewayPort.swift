@@ -7,16 +7,12 @@ internal import Synchronization
 /// Passes the requests to the JSON gateway from the HTTP server to the loop.
 package final class GatewayPort: Sendable {
     private let gateway: JSONGateway
-    private let post: @Sendable (GatewayEvent) -> Void
+    private let post: GatewayPost
     private let conversions: ConversionQueue?
     private let lastNumber = Atomic<GatewayRequest.Number>(0)
 
-    /// - Parameters:
-    ///   - conversions: Takes the expensive texts; nil converts all of them on the caller's thread.
-    ///   - post: Schedules an event for `GatewayTransport.deliver`.
-    package init(
-        gateway: JSONGateway, conversions: ConversionQueue? = nil, post: @escaping @Sendable (GatewayEvent) -> Void
-    ) {
+    /// - Parameter conversions: Takes the expensive texts; nil converts all of them on the caller's thread.
+    package init(gateway: JSONGateway, conversions: ConversionQueue? = nil, post: @escaping GatewayPost) {
         self.gateway = gateway
         self.conversions = conversions
         self.post = post
@@ -42,7 +38,8 @@ package final class GatewayPort: Sendable {
     /// Starts the call for a request, and returns the observer of its client.
     package func open(_ exchange: HTTPExchange, _ route: GatewayRoute) -> @Sendable (HTTPExchange.Event) -> Void {
         let number = lastNumber.add(1, ordering: .relaxed).newValue
-        convert(exchange.request.body, number, peer: exchange.peer) { [gateway, post] in
+        let post: @Sendable (GatewayEvent) -> Void = { [post, network = exchange.network] in post($0, network) }
+        convert(exchange.request.body, number, peer: exchange.peer) { [gateway] in
             if let request = gateway.open(exchange, route, number: number) { post(.opened(request)) }
         } reject: { [gateway] in
             gateway.reject(exchange, route, number: number)
@@ -51,14 +48,14 @@ package final class GatewayPort: Sendable {
             switch event {
             case .accepted: post(.accepted(number))
             case .message(let message):
-                convert(message, number, peer: peer) { [gateway, post] in
+                convert(message, number, peer: peer) { [gateway] in
                     for event in gateway.events(message, route, number: number) { post(event) }
-                } reject: { [post] in
+                } reject: {
                     post(.dropped(number))
                 }
             case .closed:
                 guard let conversions else { return post(.closed(number)) }
-                conversions.cancel(number: number) { [post] in post(.closed(number)) }
+                conversions.cancel(number: number) { post(.closed(number)) }
             }
         }
     }

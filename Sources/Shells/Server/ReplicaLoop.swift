@@ -100,7 +100,7 @@ final class ReplicaLoop {
         burstByteCount = node.settings.responses.maxByteCount / 2
         gateway = GatewayTransport(
             gateway: configuration.gateway, clock: { [grpc = frontEnds.transport] in grpc.clockNanoseconds },
-            counter: servers[0], post: { mailbox.put(.gateway($0)) })
+            counter: servers[0], post: { mailbox.put(.gateway($0, network: $1)) })
         gatewayTurnNanoseconds = configuration.grpc.turnNanoseconds
         let services = EtcdServices(
             node: node,
@@ -233,15 +233,18 @@ final class ReplicaLoop {
         case .input(let input):
             replica.handle(input)
             if case .peer(.messages(_, let byteCount)) = input { peers.processed(byteCount: byteCount) }
-        case .gateway(let event): gatewayEvents.append(event)
+        case .gateway(let event, let network): gatewayEvents.append(event, from: network)
         }
     }
 
     private func deliverGatewayEvents() {
-        let end = clock.monotonicNanoseconds() + gatewayTurnNanoseconds
+        var now = clock.monotonicNanoseconds()
+        let end = now + gatewayTurnNanoseconds
         while let event = gatewayEvents.next() {
             gateway.deliver(event, to: replica.services)
-            if clock.monotonicNanoseconds() >= end { break }
+            let start = exchange(&now, with: clock.monotonicNanoseconds())
+            gatewayEvents.charge(nanoseconds: now - start)
+            if now >= end { break }
         }
     }
 }
@@ -332,5 +335,5 @@ final class LoopMailbox: Sendable {
 enum LoopEvent: Sendable {
     case input(ReplicaInput)
     /// An event of the JSON gateway.
-    case gateway(GatewayEvent)
+    case gateway(GatewayEvent, network: UInt64)
 }

@@ -159,8 +159,10 @@ extension Server {
         let conversions = ConversionQueue(maxByteCount: configuration.clientHTTP.maxBufferedByteCount) {
             RealClock().monotonicNanoseconds()
         }
-        let api = GatewayPort(gateway: configuration.gateway, conversions: conversions) { mailbox.put(.gateway($0)) }
-            .port(access: access, others: monitoring)
+        let api = GatewayPort(gateway: configuration.gateway, conversions: conversions) {
+            mailbox.put(.gateway($0, network: $1))
+        }
+        .port(access: access, others: monitoring)
         let everything = http.sink(configuration.servesGateway ? api : monitoring)
         let hasOwnHTTP = !configuration.httpListenURLs.isEmpty
         let shared = hasOwnHTTP ? nil : everything

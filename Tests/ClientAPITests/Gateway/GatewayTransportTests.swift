@@ -68,7 +68,7 @@ private final class TestHandler: CallHandler {
 
     init() {
         let events = events
-        transport = GatewayTransport(gateway: gateway.gateway, clock: { 6 }, counter: counter) { event in
+        transport = GatewayTransport(gateway: gateway.gateway, clock: { 6 }, counter: counter) { event, _ in
             events.events.withLock { $0.append(event) }
         }
     }
@@ -108,19 +108,40 @@ private final class TestHandler: CallHandler {
         _ = try open("watch", "", number: 1, receivesMessages: true)
         var queue = GatewayQueue()
         var count = 0
-        for number in 2...UInt64(GatewayQueue.maxByteCount / GatewayQueue.requestByteCount + 2) {
-            queue.append(.opened(try #require(gateway.open("kv/range", "{}", number: number))))
+        for number in 2...UInt64(4098) {
+            queue.append(.opened(try #require(gateway.open("kv/range", "{}", number: number))), from: 1)
             let rejections = parts().map { $0.prefix(3) }
             if rejections.isEmpty { count += 1 } else { #expect(rejections == ["429"]) }
         }
         #expect((4000...4096).contains(count))
-        queue.append(.received(1, [[]]))
-        queue.append(.closed(2))
+        queue.append(.received(1, [[]]), from: 1)
+        queue.append(.closed(2), from: 1)
         while let event = queue.next() { transport.deliver(event, to: handler) }
         #expect(handler.log == ["opened"] + Array(repeating: "unary 0", count: count) + ["ended", "ended"])
         #expect(parts().map { $0.prefix(3) } == ["429"])
-        queue.append(.opened(try #require(gateway.open("kv/range", "{}"))))
-        #expect(!queue.isEmpty)
+        queue.append(.opened(try #require(gateway.open("kv/range", "{}"))), from: 1)
+        #expect(queue.isEmpty == false)
+    }
+
+    @Test func aFullQueueDoesNotExcludeAnotherNetwork() throws {
+        var queue = GatewayQueue()
+        for number in 1...UInt64(5000) {
+            queue.append(.opened(try #require(gateway.open("kv/range", "{}", number: number))), from: 1)
+        }
+        #expect(!parts().isEmpty)
+        queue.append(.opened(try #require(gateway.open("kv/put", "{}", number: 0))), from: 2)
+        var numbers: [GatewayRequest.Number] = []
+        while numbers.count < 5, case .opened(let request) = queue.next() {
+            numbers.append(request.number)
+            queue.charge(nanoseconds: 2_000_000)
+        }
+        #expect(numbers.contains(0) && numbers.filter { $0 > 0 } == [1, 2, 3, 4])
+    }
+
+    @Test func aRequestThatIsNotConvertedFailsAsOverloaded() throws {
+        let request = try #require(gateway.open("kv/range", "{}"))
+        gateway.gateway.reject(request.exchange, request.route, number: request.number)
+        #expect(parts().map { $0.prefix(3) } == ["429"])
     }
 
     @Test func aLargeResponseIsChargedUntilItsConnectionReleasesIt() throws {

@@ -1,4 +1,3 @@
-internal import DequeModule
 internal import HTTPMessages
 package import Primitives
 
@@ -59,40 +58,64 @@ package enum GatewayEvent: Sendable {
     case released(CallID)
 }
 
+/// Schedules an event of a request for `GatewayTransport.deliver`. The network is that of the request's exchange.
+package typealias GatewayPost = @Sendable (GatewayEvent, _ network: UInt64) -> Void
+
 /// The events of the gateway that wait for their turn in the loop. A request can be expensive, for example because of
-/// the signature of its token, and thousands can end in one packet.
-package struct GatewayQueue {
+/// the signature of its token, and thousands can end in one packet. The networks of the clients share the time and the
+/// memory. The events of a network, and therefore those of a request, keep their order.
+package struct GatewayQueue: ~Copyable {
+    private struct Entry {
+        let event: GatewayEvent
+        let network: UInt64
+        let byteCount: Int
+    }
+
     /// Memory in bytes above which no further input of clients is added.
-    static let maxByteCount = 64 << 20
+    static let maxByteCount = 72 << 20
+    /// A network may use this multiple of the free memory, so that some always remains for others (dynamic threshold;
+    /// Choudhury and Hahne, 1998). A single network receives 64 MiB.
+    private static let shareFactor = 8
     /// Memory in bytes that is assumed for a request in addition to its fields and messages. It limits their number to
-    /// 4,096.
+    /// 4,096 for a network.
     static let requestByteCount = 16 << 10
 
-    private var events = Deque<(event: GatewayEvent, byteCount: Int)>()
+    private let entries = FairTimeQueue<Entry>()
     private var byteCount = 0
+    /// The memory in bytes of each network that uses some.
+    private var networkByteCounts: [UInt64: Int] = [:]
 
     package init() {}
 
-    package var isEmpty: Bool { events.isEmpty }
+    package var isEmpty: Bool { entries.isEmpty }
 
     /// Adds an event. If its input does not fit, its call fails instead.
-    package mutating func append(_ event: GatewayEvent) {
-        let isFull = byteCount >= Self.maxByteCount
+    package mutating func append(_ event: GatewayEvent, from network: UInt64) {
+        let isFull = networkByteCounts[network, default: 0] >= Self.shareFactor * (Self.maxByteCount - byteCount)
         switch event {
         case .opened(let request) where isFull: request.fail(.overloaded, hasSent: false)
-        case .received(let number, _) where isFull: events.append((.dropped(number), 0))
+        case .received(let number, _) where isFull: append(.dropped(number), from: network)
         default:
-            let eventByteCount = Self.byteCount(of: event)
-            events.append((event, eventByteCount))
-            byteCount += eventByteCount
+            let entry = Entry(event: event, network: network, byteCount: Self.byteCount(of: event))
+            entries.append(entry, from: network)
+            count(entry.byteCount, for: network)
         }
     }
 
-    /// Removes and returns the oldest event; nil if there is none.
+    /// Removes and returns the event whose turn it is; nil if there is none. The owner should then `charge` its time.
     package mutating func next() -> GatewayEvent? {
-        guard let first = events.popFirst() else { return nil }
-        byteCount -= first.byteCount
-        return first.event
+        guard let entry = entries.next() else { return nil }
+        count(-entry.byteCount, for: entry.network)
+        return entry.event
+    }
+
+    /// Records the time that the latest event has used.
+    package func charge(nanoseconds: UInt64) { entries.charge(nanoseconds: nanoseconds) }
+
+    private mutating func count(_ addedByteCount: Int, for network: UInt64) {
+        byteCount += addedByteCount
+        let total = networkByteCounts[network, default: 0] + addedByteCount
+        networkByteCounts[network] = total == 0 ? nil : total
     }
 
     private static func byteCount(of event: GatewayEvent) -> Int {

@@ -57,7 +57,7 @@ package final class GatewayTransport: CallTransport {
     private let gateway: JSONGateway
     private let clock: () -> UInt64
     private let counter: any CallCounter
-    private let post: @Sendable (GatewayEvent) -> Void
+    private let post: GatewayPost
     private var slots: [Slot] = []
     private var freeSlots: [Int] = []
     private var ids: [GatewayRequest.Number: CallID] = [:]
@@ -69,10 +69,8 @@ package final class GatewayTransport: CallTransport {
     /// - Parameters:
     ///   - clock: Returns the time of the gRPC transport.
     ///   - counter: Counts the gateway's calls.
-    ///   - post: Schedules an event, which `deliver` receives later.
     package init(
-        gateway: JSONGateway, clock: @escaping () -> UInt64, counter: any CallCounter,
-        post: @escaping @Sendable (GatewayEvent) -> Void
+        gateway: JSONGateway, clock: @escaping () -> UInt64, counter: any CallCounter, post: @escaping GatewayPost
     ) {
         self.gateway = gateway
         self.clock = clock
@@ -194,7 +192,7 @@ package final class GatewayTransport: CallTransport {
     private func scheduleDelivery(_ id: CallID) {
         guard let call = self[id], !call.isResuming else { return }
         call.isResuming = true
-        post(.resumed(id))
+        post(.resumed(id), call.request.exchange.network)
     }
 
     private func releaseMessages(of call: Call) {
@@ -263,10 +261,10 @@ package final class GatewayTransport: CallTransport {
     /// Remembers the connection of a large message for `discard`, until the returned charge is released.
     private func track(_ charge: ResponseCharge, _ id: CallID, _ exchange: HTTPExchange) -> ResponseCharge {
         unsent[id, default: (exchange, 0)].count += 1
-        return ResponseCharge { [post] event in
+        return ResponseCharge { [post, network = exchange.network] event in
             switch event {
             case .resized(let byteCount): charge.resize(to: byteCount)
-            case .released: post(.released(id))
+            case .released: post(.released(id), network)
             }
         }
     }

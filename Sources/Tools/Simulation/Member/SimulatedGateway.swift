@@ -26,13 +26,18 @@ final class SimulatedGateway: CallHandler, @unchecked Sendable {
         /// Messages of the client that the gateway has not requested yet; nil is their end.
         var messages = Deque<Bytes?>()
         var isMessageRequested = false
+
+        /// With several networks, the events of different calls overtake each other.
+        var network: UInt64 { number % 3 }
     }
 
     private static let gateway = JSONGateway(maxMessageByteCount: 1 << 21)
+    /// The time that each event is assumed to take.
+    private static let eventNanoseconds: UInt64 = 60_000
 
     private(set) lazy var transport = GatewayTransport(
         gateway: Self.gateway, clock: { [unowned clients] in clients.clockNanoseconds }, counter: Uncounted(),
-        post: { [weak self] in self?.events.append($0) })
+        post: { [weak self] in self?.events.append($0, from: $1) })
     private let share: Share
     private unowned let clients: SimulatedTransport
     private var events = GatewayQueue()
@@ -62,6 +67,7 @@ final class SimulatedGateway: CallHandler, @unchecked Sendable {
     func step(_ services: EtcdServices) -> Bool {
         guard let event = events.next() else { return false }
         transport.deliver(event, to: services)
+        events.charge(nanoseconds: Self.eventNanoseconds)
         return true
     }
 
@@ -79,11 +85,15 @@ final class SimulatedGateway: CallHandler, @unchecked Sendable {
     }
 
     func sendCompleted(_ call: CallID) {
-        if let connection = connections[call] { events.append(.accepted(connection.number)) }
+        if let connection = connections[call] { post(.accepted(connection.number), connection) }
     }
 
     func callEnded(_ call: CallID) {
-        if let connection = connections.removeValue(forKey: call) { events.append(.closed(connection.number)) }
+        if let connection = connections.removeValue(forKey: call) { post(.closed(connection.number), connection) }
+    }
+
+    private func post(_ event: GatewayEvent, _ connection: Connection) {
+        events.append(event, from: connection.network)
     }
 
     /// - Parameter message: The only message of the client; nil for a WebSocket connection.
@@ -91,7 +101,8 @@ final class SimulatedGateway: CallHandler, @unchecked Sendable {
         guard let route = Self.gateway.routes[method] else { unreachable("the gateway serves the method") }
         reached(.gatewayCallOpened)
         lastNumber += 1
-        connections[call] = Connection(number: lastNumber, route: route)
+        let connection = Connection(number: lastNumber, route: route)
+        connections[call] = connection
         let request = HTTPRequest(
             method: "POST", path: route.path,
             fields: clients.metadata(call, "token").map { [HTTPField("Authorization", $0.text)] } ?? [],
@@ -102,10 +113,10 @@ final class SimulatedGateway: CallHandler, @unchecked Sendable {
         }
         // Each client has its own address, which determines its share during an overload.
         let exchange = HTTPExchange(
-            request, peer: "ipv4:\(clients.commonName(call)?.text ?? "host"):1",
+            request, peer: "ipv4:\(clients.commonName(call)?.text ?? "host"):1", network: connection.network,
             requestMessage: message == nil ? requestMessage : nil
         ) { [unowned self] in receive($0(), call) }
-        if let request = Self.gateway.open(exchange, route, number: lastNumber) { events.append(.opened(request)) }
+        if let request = Self.gateway.open(exchange, route, number: lastNumber) { post(.opened(request), connection) }
     }
 
     private func add(_ message: Bytes?, _ call: CallID) {
@@ -118,9 +129,9 @@ final class SimulatedGateway: CallHandler, @unchecked Sendable {
             let message = connections[call]?.messages.popFirst()
         else { return }
         connections[call]?.isMessageRequested = false
-        guard let message else { return events.append(.halfClosed(connection.number)) }
+        guard let message else { return post(.halfClosed(connection.number), connection) }
         for event in Self.gateway.events(json(message, connection.route), connection.route, number: connection.number) {
-            events.append(event)
+            post(event, connection)
         }
     }
 

@@ -1,5 +1,5 @@
-import Edge
 import Environment
+import Primitives
 import Testing
 
 @Suite struct FairTimeQueueTests {
