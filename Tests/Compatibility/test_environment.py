@@ -40,10 +40,29 @@ def test_stack_limits(kibibytes):
         check("SIGTERM starts a shutdown", server.process.wait(30) == 0 and "received signal" in server.log_tail(20_000), server.log_tail())
 
 
+def preloading(name, folder):
+    """Builds a library from a C file in `support`. Returns the start of a command that loads it."""
+    library = folder / f"{name}.so"
+    subprocess.run(["clang", "-shared", "-fPIC", "-o", library, os.path.join(os.path.dirname(__file__), "support", f"{name}.c")], check=True)
+    return ["env", f"LD_PRELOAD={library}"]
+
+
+def test_interrupted_file_operations_are_repeated(tmp_path):
+    server = Server(flags=["--snapshot-count=2", "--max-snapshots=1"])
+    server.command[:0] = [*preloading("interrupt_calls", tmp_path), f"INTERRUPTED_PATH={server.folder}"]
+    with server, server.client() as client:
+        def snapshots():
+            return {path.name for path in pathlib.Path(server.folder).rglob("*.snap")}
+
+        assert wait_until(lambda: client.call("KV/Put", key=b"k") and snapshots())
+        first = snapshots()
+        check("old snapshots are removed", wait_until(lambda: client.call("KV/Put", key=b"k") and not first & snapshots()), server.log_tail())
+        check("the member shuts down", server.stop() == 0, server.log_tail())
+
+
 def test_the_limit_of_threads(tmp_path):
-    library, limit, log = tmp_path / "refuse.so", tmp_path / "limit", tmp_path / "member.log"
-    subprocess.run(["clang", "-shared", "-fPIC", "-o", library, os.path.join(os.path.dirname(__file__), "support", "refuse_threads.c")], check=True)
-    preloaded = ["env", f"LD_PRELOAD={library}", f"REFUSE_THREADS={limit}"]
+    limit, log = tmp_path / "limit", tmp_path / "member.log"
+    preloaded = [*preloading("refuse_threads", tmp_path), f"REFUSE_THREADS={limit}"]
     pair, port = Authority(str(tmp_path)).issue("server"), free_port()
     server = Server(flags=["--cert-file", pair[0], "--key-file", pair[1], "--listen-metrics-urls", f"https://127.0.0.1:{port}", "--log-level=debug",
                            "--log-outputs", str(log), "--enable-log-rotation", "--log-rotation-config-json", '{"maxsize": 1, "compress": true}'])

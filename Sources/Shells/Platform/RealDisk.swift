@@ -26,7 +26,7 @@ package final class RealDisk: Disk {
         // Some file systems, such as /proc, report a missing parent although it exists.
         var hasParent = false
         while let next = missing.last {
-            if unsafe mkdir(next, 0o700) == 0 {
+            if retryingInterrupts({ unsafe mkdir(next, 0o700) }) == 0 {
                 missing.removeLast()
                 hasParent = true
             } else if errno == EEXIST {
@@ -44,13 +44,17 @@ package final class RealDisk: Disk {
     }
 
     package func list(_ directory: String) throws(DiskError) -> [String] {
-        guard let stream = unsafe opendir(directory) else { throw DiskError.last("opendir", directory) }
+        var opened: OpaquePointer?
+        repeat { unsafe opened = opendir(directory) } while unsafe opened == nil && errno == EINTR
+        guard let stream = unsafe opened else { throw DiskError.last("opendir", directory) }
         defer { unsafe closedir(stream) }
         var names: [String] = []
         while true {
             // `readdir` returns nil at the end and after an error. Only `errno` distinguishes them.
             errno = 0
-            guard let entry = unsafe readdir(stream) else { break }
+            guard let entry = unsafe readdir(stream) else {
+                if errno == EINTR { continue } else { break }
+            }
             let name = unsafe withUnsafePointer(to: &entry.pointee.d_name) { field in
                 unsafe field.withMemoryRebound(to: CChar.self, capacity: MemoryLayout.size(ofValue: field.pointee)) {
                     unsafe String(cString: $0)
@@ -64,7 +68,7 @@ package final class RealDisk: Disk {
 
     package func status(_ path: String) throws(DiskError) -> DiskEntryStatus? {
         var status = stat()
-        if unsafe stat(path, &status) == -1 {
+        if retryingInterrupts({ unsafe stat(path, &status) }) == -1 {
             // ENOTDIR: a parent of the path is a file, so the path does not exist.
             if errno == ENOENT || errno == ENOTDIR { return nil }
             throw DiskError.last("stat", path)
@@ -87,15 +91,15 @@ package final class RealDisk: Disk {
     }
 
     package func rename(_ source: String, to target: String) throws(DiskError) {
-        if unsafe Glibc.rename(source, target) == -1 { throw DiskError.last("rename", source) }
+        if retryingInterrupts({ unsafe Glibc.rename(source, target) }) == -1 { throw DiskError.last("rename", source) }
     }
 
     package func remove(_ path: String) throws(DiskError) {
-        if unsafe unlink(path) == -1 { throw DiskError.last("unlink", path) }
+        if retryingInterrupts({ unsafe unlink(path) }) == -1 { throw DiskError.last("unlink", path) }
     }
 
     package func removeDirectory(_ path: String) throws(DiskError) {
-        if unsafe rmdir(path) == -1 { throw DiskError.last("rmdir", path) }
+        if retryingInterrupts({ unsafe rmdir(path) }) == -1 { throw DiskError.last("rmdir", path) }
     }
 
     package func syncDirectory(_ path: String) throws(DiskError) {

@@ -31,7 +31,7 @@ package final class RealFile: DiskFile {
 
     package func byteCount() throws(DiskError) -> Int {
         var status = stat()
-        if unsafe fstat(number, &status) == -1 { throw DiskError.last("fstat", path) }
+        if retryingInterrupts({ unsafe fstat(number, &status) }) == -1 { throw DiskError.last("fstat", path) }
         return Int(status.st_size)
     }
 
