@@ -139,6 +139,21 @@ extension ChannelHandlerContext {
     var peerAddress: String { origin?.peer ?? "unix:" }
 }
 
+/// A reference to a channel's handler for other threads. It does not keep the handler of a closed connection, whose
+/// memory no budget counts.
+struct WeakHandler<Handler: AnyObject & SendableMetatype>: Sendable {
+    private let handler: NIOLoopBound<() -> Handler?>
+
+    init(_ handler: Handler, on eventLoop: any EventLoop) {
+        self.handler = NIOLoopBound({ [weak handler] in handler }, eventLoop: eventLoop)
+    }
+
+    /// Calls a closure on the handler's event loop, unless the handler is gone by then.
+    func execute(_ body: @escaping @Sendable (Handler) -> Void) {
+        handler.eventLoop.execute { handler.value().map(body) }
+    }
+}
+
 extension ByteBuffer {
     /// Storage in bytes that is not worth releasing.
     private static let smallByteCount = 16 << 10

@@ -301,14 +301,10 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
             }
             handle(call)
         case .exchange(_, let open):
-            let content = takeContent()
-            let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
-            let eventLoop = context.eventLoop
+            let handler = WeakHandler(self, on: context.eventLoop)
             let exchange = HTTPExchange(
-                content, peer: context.peerAddress, network: network, hasVerifiedClient: context.hasVerifiedClient
-            ) { [requestCount] make in
-                eventLoop.execute { if bound.value.requestCount == requestCount { bound.value.send(make()) } }
-            }
+                takeContent(), peer: context.peerAddress, network: network, hasVerifiedClient: context.hasVerifiedClient
+            ) { [requestCount] make in handler.execute { if $0.requestCount == requestCount { $0.send(make()) } } }
             state = .exchanging(Exchange(observer: open(exchange)))
         case .upgrade(let upgrade):
             state = .upgrading

@@ -137,18 +137,17 @@ final class WebSocketConnection: ChannelInboundHandler {
     }
 
     private func open(_ request: HTTPRequest, _ context: ChannelHandlerContext) {
-        let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
-        let eventLoop = context.eventLoop
+        let handler = WeakHandler(self, on: context.eventLoop)
         let requestMessage: @Sendable () -> Void = {
-            eventLoop.execute {
-                bound.value.isMessageRequested = true
-                bound.value.reportMessage()
+            handler.execute {
+                $0.isMessageRequested = true
+                $0.reportMessage()
             }
         }
         let exchange = HTTPExchange(
             request, peer: context.peerAddress, network: context.network, hasVerifiedClient: context.hasVerifiedClient,
             requestMessage: action.isStream ? requestMessage : nil
-        ) { make in eventLoop.execute { bound.value.send(make()) } }
+        ) { make in handler.execute { $0.send(make()) } }
         state = .exchanging(observer: action.open(exchange))
     }
 

@@ -138,6 +138,15 @@ private final class TestHandler: CallHandler {
         #expect(numbers.contains(0) && numbers.filter { $0 > 0 } == [1, 2, 3, 4])
     }
 
+    /// The queue does not count it, and the call can outlast its connection.
+    @Test func aCallDoesNotKeepItsTarget() throws {
+        let long = try #require(HTTPRequest(method: "POST", target: "http://host/v3/kv/range?query"))
+        let route = try #require(gateway.open("kv/range", "{}")).route
+        let call = gateway.gateway.open(HTTPExchange(long, peer: "unix:") { _ in }, route, number: 1)
+        #expect(call?.exchange.request == HTTPRequest(method: "POST", path: "/v3/kv/range"))
+        #expect(gateway.gateway.request(replacedBy: long) == call?.exchange.request)
+    }
+
     @Test func aRequestThatIsNotConvertedFailsAsOverloaded() throws {
         let request = try #require(gateway.open("kv/range", "{}"))
         gateway.gateway.reject(request.exchange, request.route, number: request.number)

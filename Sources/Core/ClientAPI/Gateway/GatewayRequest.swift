@@ -121,7 +121,9 @@ package struct GatewayQueue: ~Copyable {
     private static func byteCount(of event: GatewayEvent) -> Int {
         switch event {
         case .opened(let request):
-            let fields = request.exchange.request.fields.reduce(0) { $0 + $1.name.utf8.count + $1.value.utf8.count }
+            let fields = request.exchange.request.fields.reduce(0) {
+                $0 + $1.name.utf8.count + $1.value.utf8.count + Limits.messageOverheadByteCount
+            }
             return requestByteCount + fields + GatewayTransport.byteCount(of: request.messages)
         case .received(_, let messages): return GatewayTransport.byteCount(of: messages)
         case .halfClosed, .dropped, .accepted, .closed, .resumed, .released: return 0

@@ -81,9 +81,9 @@ package struct JSONGateway: Sendable {
     ) -> GatewayRequest? {
         do throws(EtcdError) {
             let messages = try messages(exchange.request.body, route)
-            // A stream can last for days, and must not keep its body.
+            // A call can outlast its connection. `GatewayQueue` counts the fields, but not the body or the target.
             var exchange = exchange
-            exchange.request.body = []
+            exchange.request = HTTPRequest(method: "POST", path: route.path, fields: exchange.request.fields)
             return GatewayRequest(number: number, route: route, exchange: exchange, messages: messages)
         } catch {
             exchange.send { .response(GatewayError.response(error)) }
@@ -119,7 +119,7 @@ package struct JSONGateway: Sendable {
         if let cookie = cookies.map({ $0.drop { $0 == " " } }).first(where: { $0.hasPrefix("token=") }) {
             fields = [HTTPField("Authorization", "Bearer " + cookie.dropFirst("token=".count))]
         }
-        return HTTPRequest(method: "POST", path: connection.path, query: connection.query, fields: fields)
+        return HTTPRequest(method: "POST", path: connection.path, fields: fields)
     }
 
     /// Returns the messages in a request body. As in etcd, a call has one message, which is empty if the body is, and
