@@ -1,0 +1,57 @@
+"""Tests the queue in which the gateway's requests wait for the loop (docs/internals/grpc.md). etcd has no such queue."""
+import contextlib
+import socket
+from pathlib import Path
+
+import pytest
+
+from support.capacity import PATIENCE
+from support.certificates import openssl
+from support.checks import check
+from support.http2 import DATA, END_STREAM, frame, headers
+from support.http2_client import HTTP2Client
+from support.ports import Certificates, SecureServer
+
+
+@contextlib.contextmanager
+def queue_of_forged_tokens(folder: Path):
+    """Yields a server, its client, and the client's 2,000 gateway requests. They end in one packet, and each signature takes more than a millisecond."""
+    certificates = Certificates(str(folder))
+    openssl("ecparam", "-name", "secp521r1", "-genkey", "-noout", "-out", "tokens.key", cwd=str(folder))
+    with SecureServer(certificates, ["--auth-token", f"jwt,priv-key={folder}/tokens.key,sign-method=ES512"]) as server, \
+            HTTP2Client(server.endpoint, certificates.context("h2")) as client:
+        client.call("Auth/UserAdd", name=b"root", password=b"p")
+        client.call("Auth/UserGrantRole", user=b"root", role=b"root")
+        client.call("Auth/AuthEnable")
+        token = client.call("Auth/Authenticate", name=b"root", password=b"p").messages("Auth/Authenticate")[0]["token"].decode()
+        fields = {":method": "POST", ":path": "/v3/kv/range", **client.fields}
+        streams = [client.open(headers({**fields, "authorization": f"{token[:-20]}{number:04}{token[-16:]}"}), b'{"key":"aw=="}') for number in range(2000)]
+        client.send(b"".join(frame(DATA, END_STREAM, stream.number) for stream in streams))
+        assert client.finish(streams[0]).status == 401, client
+        yield server, client, streams
+
+
+def test_waiting_calls_keep_nothing_of_closed_connections(tmp_path: Path) -> None:
+    with queue_of_forged_tokens(tmp_path) as (server, _, _):
+        before = server.memory("VmHWM")
+        for _ in range(100):
+            with contextlib.ExitStack() as stack:
+                # The response to the last request shows that the server has read the others.
+                for path in ["v3/kv/range"] * 10 + ["unknown"]:
+                    connection = stack.enter_context(socket.create_connection(server.plain.split(":"), PATIENCE))
+                    connection.sendall(f"POST http://{'a' * 60_000}/{path} HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n{{}}".encode())
+                assert connection.recv(100).startswith(b"HTTP/1.1 404")
+        megabytes = server.memory("VmHWM") - before >> 20
+        check("1,000 targets of 60 kB need less than 20 MB", megabytes < 20, megabytes)
+
+
+@pytest.mark.parametrize("protocol", ["gRPC", "gateway"])
+def test_signed_tokens_of_the_gateway_take_turns(protocol: str, tmp_path: Path) -> None:
+    with queue_of_forged_tokens(tmp_path) as (server, client, streams), HTTP2Client(server.plain, source="127.0.0.2") as other:
+        count = 0
+        while not streams[-1].is_closed:
+            assert client.call("Auth/AuthStatus").is_closed, client
+            if protocol == "gateway":
+                assert other.finish(other.start_request("POST", "/v3/auth/status", b"{}")).status, other
+            count += 1
+        check(f"at least 100 {protocol} calls succeed one after another between 2,000 requests with forged tokens", count >= 100, count)
