@@ -91,6 +91,33 @@ import Watch
         expectStop(of: member)
     }
 
+    @Test func aNewEventWithoutItsPreviousValueStopsTheMember() throws {
+        let member = try member()
+        var request = WatchCreateRequest()
+        (request.key, request.prevKv) = (Bytes(text: "key 120"), true)
+        let stream = member.token()
+        member.node.watches.open(stream)
+        member.node.watches.create(request, on: stream)
+        damage(member)
+        member.put("key 120")
+        member.settle()
+        expectStop(of: member)
+    }
+
+    /// A start from the record would use the members in it. The long name gives them their own page.
+    @Test func theLogReceivesNoSnapshotRecord() throws {
+        let member = try member { ($0.snapshotEntryCount, $0.name) = (60, String(repeating: "n", count: 3000)) }
+        for _ in 0..<20 { member.put("last") }
+        while !member.logJobs.isEmpty { member.runLog() }
+        member.advance(milliseconds: 100)
+        var job = try #require(member.commitJob)
+        let result = job.run()
+        damage(member)
+        member.complete(result)
+        expectStop(of: member)
+        #expect(member.logJobs.isEmpty && member.node.store.openViewCount == 1)
+    }
+
     @Test func aClientReceivesNoSnapshot() throws {
         let member = try member()
         member.put("last")

@@ -205,6 +205,18 @@ import Testing
         #expect(member.node.store.openViewCount == viewCount)
     }
 
+    @Test func rangesThatCannotWaitForTheirSecondJobReleaseTheirViews() throws {
+        let member = try member()
+        let (viewCount, end) = (member.node.store.openViewCount, Bytes(repeating: 255, count: 2 << 20))
+        let tokens = (0..<13).map { _ in
+            let token = list(member) { $0.rangeEnd = end }
+            member.complete(member.readJobs.removeLast().run())
+            return token
+        }
+        #expect(member.node.longRanges.waitingCount == 8 && member.reply(to: tokens[12]) == .failure(.overloaded))
+        #expect(member.node.store.openViewCount == viewCount + 4 + 8)
+    }
+
     @Test func aCancelledRangeDoesNotWaitForItsSecondJob() throws {
         let member = try member()
         let tokens = (0..<5).map { _ in list(member) }
