@@ -49,6 +49,7 @@ def preloading(name, folder):
 
 def test_interrupted_file_operations_are_repeated(tmp_path):
     server = Server(flags=["--snapshot-count=2", "--max-snapshots=1"])
+    server.command.append(f"--audit-log={server.folder}/audit.log")
     server.command[:0] = [*preloading("interrupt_calls", tmp_path), f"INTERRUPTED_PATH={server.folder}"]
     with server, server.client() as client:
         def snapshots():

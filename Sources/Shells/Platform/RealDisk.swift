@@ -151,7 +151,7 @@ extension DiskError.Kind {
 
 /// Repeats a system call while it fails with `EINTR`.
 @inline(__always)
-func retryingInterrupts<Result: BinaryInteger>(_ call: () -> Result) -> Result {
+package func retryingInterrupts<Result: BinaryInteger>(_ call: () -> Result) -> Result {
     while true {
         let result = call()
         if result != -1 || errno != EINTR { return result }

@@ -3,6 +3,8 @@
 #include <dirent.h>
 #include <dlfcn.h>
 #include <errno.h>
+#include <fcntl.h>
+#include <stdarg.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -28,3 +30,11 @@ int rename(const char *path, const char *target) { return interrupts(path) ? -1 
 int rmdir(const char *path) { return interrupts(path) ? -1 : NEXT(rmdir)(path); }
 int stat(const char *path, struct stat *status) { return interrupts(path) ? -1 : NEXT(stat)(path, status); }
 int unlink(const char *path) { return interrupts(path) ? -1 : NEXT(unlink)(path); }
+
+int open(const char *path, int flags, ...) {
+    va_list arguments;
+    va_start(arguments, flags);
+    mode_t mode = flags & O_CREAT ? va_arg(arguments, mode_t) : 0;
+    va_end(arguments);
+    return interrupts(path) ? -1 : NEXT(open)(path, flags, mode);
+}

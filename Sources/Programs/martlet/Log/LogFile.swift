@@ -41,12 +41,12 @@ final class LogFile: @unchecked Sendable {
     }
 
     private static func open(_ path: String, _ permissions: mode_t) -> Int32 {
-        unsafe Glibc.open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, permissions)
+        retryingInterrupts { unsafe Glibc.open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, permissions) }
     }
 
     private static func byteCount(of descriptor: Int32) -> Int {
         var status = stat()
-        return unsafe fstat(descriptor, &status) == 0 ? Int(status.st_size) : 0
+        return retryingInterrupts { unsafe fstat(descriptor, &status) } == 0 ? Int(status.st_size) : 0
     }
 
     /// Appends a line. If it cannot be written completely, removes its first part, and returns the error number.
@@ -83,11 +83,11 @@ final class LogFile: @unchecked Sendable {
         let rotated = RotatedLogs(of: path, rotation)
         let aside = rotated.nextPath()
         // If renaming or opening fails, continue with the current file: an oversized file is better than lost lines.
-        guard unsafe rename(path, aside) == 0 else { return }
+        guard retryingInterrupts({ unsafe rename(path, aside) }) == 0 else { return }
         let next = Self.open(path, permissions)
         guard next >= 0 else {
             // Otherwise the next rotation would fail because there is no file at the path.
-            _ = unsafe rename(aside, path)
+            _ = retryingInterrupts { unsafe rename(aside, path) }
             return
         }
         Glibc.close(descriptor)
