@@ -114,7 +114,7 @@ private final class TestHandler: CallHandler {
             if rejections.isEmpty { count += 1 } else { #expect(rejections == ["429"]) }
         }
         #expect((4000...4096).contains(count))
-        queue.append(.received(1, [[]]), from: 1)
+        queue.append(.received(1, [Bytes(repeating: 0, count: GatewayQueue.requestByteCount)]), from: 1)
         queue.append(.closed(2), from: 1)
         while let event = queue.next() { transport.deliver(event, to: handler) }
         #expect(handler.log == ["opened"] + Array(repeating: "unary 0", count: count) + ["ended", "ended"])
@@ -136,6 +136,22 @@ private final class TestHandler: CallHandler {
             queue.charge(nanoseconds: 2_000_000)
         }
         #expect(numbers.contains(0) && numbers.filter { $0 > 0 } == [1, 2, 3, 4])
+    }
+
+    @Test func largeMessagesLeaveRoomForAnotherNetwork() throws {
+        var queue = GatewayQueue()
+        for megabytes in [17, 17, 17, 12, 12] {
+            queue.append(.received(1, [Bytes(repeating: 0, count: megabytes << 20)]), from: 1)
+        }
+        queue.append(.opened(try #require(gateway.open("kv/put", "{}"))), from: 2)
+        #expect(parts().isEmpty)
+    }
+
+    @Test func aRequestMayBeLargerThanTheQueue() {
+        var queue = GatewayQueue()
+        queue.append(.received(1, [Bytes(repeating: 0, count: GatewayQueue.maxByteCount + 1)]), from: 1)
+        let isAccepted = if case .received = queue.next() { true } else { false }
+        #expect(isAccepted)
     }
 
     /// The queue does not count it, and the call can outlast its connection.

@@ -91,15 +91,21 @@ package struct GatewayQueue: ~Copyable {
 
     /// Adds an event. If its input does not fit, its call fails instead.
     package mutating func append(_ event: GatewayEvent, from network: UInt64) {
-        let isFull = networkByteCounts[network, default: 0] >= Self.shareFactor * (Self.maxByteCount - byteCount)
+        let entry = Entry(event: event, network: network, byteCount: Self.byteCount(of: event))
         switch event {
-        case .opened(let request) where isFull: request.fail(.overloaded, hasSent: false)
-        case .received(let number, _) where isFull: append(.dropped(number), from: network)
+        case .opened(let request) where !hasRoom(for: entry): request.fail(.overloaded, hasSent: false)
+        case .received(let number, _) where !hasRoom(for: entry): append(.dropped(number), from: network)
         default:
-            let entry = Entry(event: event, network: network, byteCount: Self.byteCount(of: event))
             entries.append(entry, from: network)
             count(entry.byteCount, for: network)
         }
+    }
+
+    private func hasRoom(for entry: Entry) -> Bool {
+        // With a high `--max-request-bytes`, a single request can be larger than the queue.
+        let added = min(entry.byteCount, Self.maxByteCount / 4)
+        let free = Self.maxByteCount - byteCount - added
+        return networkByteCounts[entry.network, default: 0] + added <= Self.shareFactor * free
     }
 
     /// Removes and returns the event whose turn it is; nil if there is none. The owner should then `charge` its time.
