@@ -1,5 +1,6 @@
 """Tests the queue in which the gateway's requests wait for the loop (docs/internals/grpc.md). etcd has no such queue."""
 import contextlib
+import os
 import socket
 from pathlib import Path
 
@@ -11,6 +12,7 @@ from support.checks import check
 from support.http2 import DATA, END_STREAM, frame, headers
 from support.http2_client import HTTP2Client
 from support.ports import Certificates, SecureServer
+from support.servers import Server, wait_until
 
 
 @contextlib.contextmanager
@@ -31,18 +33,40 @@ def queue_of_forged_tokens(folder: Path):
         yield server, client, streams
 
 
+def abandon_requests(server, endpoint: str, count: int, path: str, field: str = "") -> int:
+    """Sends requests to the gateway, and closes their connections. Returns the growth of the server's peak memory in MB."""
+    before = server.memory("VmHWM")
+    for _ in range(count // 10):
+        with contextlib.ExitStack() as stack:
+            # The response to the last request shows that the server has read the others.
+            for target in [path] * 10 + [path + "/unknown"]:
+                connection = stack.enter_context(socket.create_connection(endpoint.split(":"), PATIENCE))
+                connection.sendall(f"POST {target} HTTP/1.1\r\nHost: x\r\nX: {field}\r\nContent-Length: 2\r\n\r\n{{}}".encode())
+            assert connection.recv(100).startswith(b"HTTP/1.1 404")
+    return server.memory("VmHWM") - before >> 20
+
+
 def test_waiting_calls_keep_nothing_of_closed_connections(tmp_path: Path) -> None:
     with queue_of_forged_tokens(tmp_path) as (server, _, _):
-        before = server.memory("VmHWM")
-        for _ in range(100):
-            with contextlib.ExitStack() as stack:
-                # The response to the last request shows that the server has read the others.
-                for path in ["v3/kv/range"] * 10 + ["unknown"]:
-                    connection = stack.enter_context(socket.create_connection(server.plain.split(":"), PATIENCE))
-                    connection.sendall(f"POST http://{'a' * 60_000}/{path} HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n{{}}".encode())
-                assert connection.recv(100).startswith(b"HTTP/1.1 404")
-        megabytes = server.memory("VmHWM") - before >> 20
+        megabytes = abandon_requests(server, server.plain, 1000, path=f"http://{'a' * 60_000}/v3/kv/range")
         check("1,000 targets of 60 kB need less than 20 MB", megabytes < 20, megabytes)
+
+
+def test_the_queue_is_limited_while_the_loop_is_blocked(tmp_path: Path) -> None:
+    """The loop waits for the log's pipe, which is full."""
+    os.mkfifo(path := tmp_path / "log")
+    pipe = os.open(path, os.O_RDWR | os.O_NONBLOCK)
+    with Server(flags=[f"--log-outputs={path}", "--warning-apply-duration=1ns"]) as server, server.client() as client:
+        try:
+            with contextlib.suppress(BlockingIOError):
+                while True:
+                    os.write(pipe, b"\n")
+            assert wait_until(lambda: client.unary("/etcdserverpb.KV/Range", b"\x0a\x01k", timeout=1)[1])
+            megabytes = abandon_requests(server, server.endpoint, 3000, path="/v3/kv/range", field="a" * 60_000)
+        finally:
+            server.process.kill()
+            os.close(pipe)
+    check("3,000 requests of 60 kB need less than 100 MB", megabytes < 100, megabytes)
 
 
 @pytest.mark.parametrize("protocol", ["gRPC", "gateway"])

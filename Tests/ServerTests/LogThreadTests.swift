@@ -14,7 +14,7 @@ import Testing
 
 @Suite struct LogThreadTests {
     /// Writes entries on the log thread with a disk fault. Returns the events that the loop receives.
-    private func events(_ fault: DiskFault, atNext operation: DiskOperation) throws -> [LoopEvent] {
+    private func events(_ fault: DiskFault, atNext operation: DiskOperation) throws -> [ReplicaInput] {
         let disk = SimulatedDisk()
         var settings = WALSettings()
         settings.segmentByteCount = 4096
@@ -35,8 +35,8 @@ import Testing
         return mailbox.takeAll()
     }
 
-    private func syncedIndexes(_ events: [LoopEvent]) -> [UInt64] {
-        events.compactMap { if case .input(.completed(.logWritten(let index, _))) = $0 { index.rawValue } else { nil } }
+    private func syncedIndexes(_ events: [ReplicaInput]) -> [UInt64] {
+        events.compactMap { if case .completed(.logWritten(let index, _)) = $0 { index.rawValue } else { nil } }
     }
 
     @Test func aFullDiskIsIgnoredWhileTheSegmentHasSpace() throws {
@@ -47,6 +47,6 @@ import Testing
     @Test func aFailedWriteIsReportedAndEndsAllWrites() throws {
         let events = try events(.fail(.inputOutput), atNext: .write)
         #expect(syncedIndexes(events).isEmpty && events.count == 3)
-        #expect(events.allSatisfy { if case .input(.completed(.failed)) = $0 { true } else { false } })
+        #expect(events.allSatisfy { if case .completed(.failed) = $0 { true } else { false } })
     }
 }

@@ -30,7 +30,6 @@ final class ReplicaLoop {
     private let peers: PeerTransport
     private let frontEnds: any FrontEnds
     private let gateway: GatewayTransport
-    private var gatewayEvents = GatewayQueue()
     /// Time in nanoseconds for the gateway's events in one iteration.
     private let gatewayTurnNanoseconds: UInt64
     private let acceptor: Acceptor
@@ -100,7 +99,7 @@ final class ReplicaLoop {
         burstByteCount = node.settings.responses.maxByteCount / 2
         gateway = GatewayTransport(
             gateway: configuration.gateway, clock: { [grpc = frontEnds.transport] in grpc.clockNanoseconds },
-            counter: servers[0], post: { mailbox.put(.gateway($0, network: $1)) })
+            counter: servers[0], post: { mailbox.put($0, from: $1) })
         gatewayTurnNanoseconds = configuration.grpc.turnNanoseconds
         let services = EtcdServices(
             node: node,
@@ -186,10 +185,10 @@ final class ReplicaLoop {
     /// Waits for calls and events, and passes them to the member.
     private func wait() {
         let longest = drain == .inProgress ? Self.maxDrainSleepNanoseconds : Self.maxSleepNanoseconds
-        let sleepNanoseconds = gatewayEvents.isEmpty ? replica.nanosecondsToNextWork(max: longest) : 0
+        let sleepNanoseconds = mailbox.hasGatewayEvents ? 0 : replica.nanosecondsToNextWork(max: longest)
         frontEnds.wait(replica, timeoutNanoseconds: sleepNanoseconds)
-        for event in mailbox.takeAll() { deliver(event) }
-        if !gatewayEvents.isEmpty { deliverGatewayEvents() }
+        for input in mailbox.takeAll() { deliver(input) }
+        if mailbox.hasGatewayEvents { deliverGatewayEvents() }
         let now = clock.monotonicNanoseconds()
         replica.tick(now: now)
         replica.setUnixTime(nanoseconds: clock.unixNanoseconds())
@@ -228,22 +227,18 @@ final class ReplicaLoop {
         http.beginDrain()
     }
 
-    private func deliver(_ event: LoopEvent) {
-        switch event {
-        case .input(let input):
-            replica.handle(input)
-            if case .peer(.messages(_, let byteCount)) = input { peers.processed(byteCount: byteCount) }
-        case .gateway(let event, let network): gatewayEvents.append(event, from: network)
-        }
+    private func deliver(_ input: ReplicaInput) {
+        replica.handle(input)
+        if case .peer(.messages(_, let byteCount)) = input { peers.processed(byteCount: byteCount) }
     }
 
     private func deliverGatewayEvents() {
         var now = clock.monotonicNanoseconds()
         let end = now + gatewayTurnNanoseconds
-        while let event = gatewayEvents.next() {
+        while let event = mailbox.nextGatewayEvent() {
             gateway.deliver(event, to: replica.services)
             let start = exchange(&now, with: clock.monotonicNanoseconds())
-            gatewayEvents.charge(nanoseconds: now - start)
+            mailbox.chargeGatewayEvent(nanoseconds: now - start)
             if now >= end { break }
         }
     }
@@ -301,39 +296,48 @@ extension ReplicaLoop: ReplicaEnvironment {
     func replicaStopped(_ error: NodeError?) { outcome = error.map { .failure($0) } ?? .success(()) }
 }
 
-/// A queue of events from other threads for the loop. Adding an event wakes the loop.
+/// The events of other threads for the loop. Adding an event wakes the loop.
 final class LoopMailbox: Sendable {
-    private let events = Mutex<[LoopEvent]>([])
+    private let inputs = Mutex<[ReplicaInput]>([])
+    /// The HTTP server's thread adds to it directly, so that its limits also hold while the loop is blocked.
+    private let gatewayEvents = Mutex(GatewayQueue())
     private let wake: @Sendable () -> Void
 
     init(wake: @escaping @Sendable () -> Void) {
         self.wake = wake
     }
 
-    func put(_ input: ReplicaInput) { put(.input(input)) }
-
-    func put(_ event: LoopEvent) {
-        let isFirst = events.withLock { events in
-            events.append(event)
-            return events.count == 1
+    func put(_ input: ReplicaInput) {
+        let isFirst = inputs.withLock { inputs in
+            inputs.append(input)
+            return inputs.count == 1
         }
-        // The loop takes all events at once, so only the first event has to wake it.
+        // The loop takes all inputs at once, so only the first one has to wake it.
         if isFirst { wake() }
     }
 
-    /// Removes and returns all events in the order in which they were added.
-    func takeAll() -> [LoopEvent] {
-        events.withLock { events in
-            guard !events.isEmpty else { return [] }
-            defer { events = [] }
-            return events
+    /// Removes and returns all inputs in the order in which they were added.
+    func takeAll() -> [ReplicaInput] {
+        inputs.withLock { inputs in
+            guard !inputs.isEmpty else { return [] }
+            defer { inputs = [] }
+            return inputs
         }
     }
-}
 
-/// An event that another thread reports to the loop.
-enum LoopEvent: Sendable {
-    case input(ReplicaInput)
-    /// An event of the JSON gateway.
-    case gateway(GatewayEvent, network: UInt64)
+    // MARK: The gateway
+
+    var hasGatewayEvents: Bool { gatewayEvents.withLock { !$0.isEmpty } }
+
+    func put(_ event: GatewayEvent, from network: UInt64) {
+        let isFirst = gatewayEvents.withLock { events in
+            defer { events.append(event, from: network) }
+            return events.isEmpty
+        }
+        // The loop does not sleep while events wait.
+        if isFirst { wake() }
+    }
+
+    func nextGatewayEvent() -> GatewayEvent? { gatewayEvents.withLock { $0.next() } }
+    func chargeGatewayEvent(nanoseconds: UInt64) { gatewayEvents.withLock { $0.charge(nanoseconds: nanoseconds) } }
 }

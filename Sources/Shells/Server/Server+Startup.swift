@@ -160,7 +160,7 @@ extension Server {
             RealClock().monotonicNanoseconds()
         }
         let api = GatewayPort(gateway: configuration.gateway, conversions: conversions) {
-            mailbox.put(.gateway($0, network: $1))
+            mailbox.put($0, from: $1)
         }
         .port(access: access, others: monitoring)
         let everything = http.sink(configuration.servesGateway ? api : monitoring)
