@@ -1,6 +1,7 @@
 """`martletutl replace-member` with the command of docs/replacing-members.md, which is killed after each of its steps."""
 import os
 import re
+import socket
 import subprocess
 
 import pytest
@@ -54,3 +55,14 @@ def test_replacing_the_leader(program, is_lost):
             members = client.call("Cluster/MemberList", linearizable=True)["members"]
             assert {(member["name"].decode(), member.get("isLearner", False)) for member in members} == {(member.name, False) for member in (*others, new)}
             assert client.call("KV/Range", key=b"k", range_end=b"l", count_only=True)["count"] > 0
+
+
+def test_a_silent_endpoint_is_tried_only_once():
+    with Cluster(["martlet"]) as cluster, socket.create_server(("127.0.0.1", 0)) as silent:
+        old = cluster.leader()
+        endpoints = f"127.0.0.1:{silent.getsockname()[1]},{old.endpoint}"
+        run_until(commands(old.status()["header"]["member_id"], cluster.member("martlet"), endpoints)[0], "has not started")
+        silent.setblocking(False)
+        silent.accept()[0].close()
+        with pytest.raises(BlockingIOError):
+            silent.accept()

@@ -29,13 +29,17 @@ struct ClientOptions: ParsableArguments {
     }
 
     /// Calls the members in turn until one serves the request.
-    func call<Response: EtcdMessage>(_ path: String, _ request: some EtcdMessage, at urls: [String]) throws -> Response
-    {
+    ///
+    /// - Parameter timedOut: Receives each URL that has not responded in time.
+    func call<Response: EtcdMessage>(
+        _ path: String, _ request: some EtcdMessage, at urls: [String], timedOut: (String) -> Void = { _ in }
+    ) throws -> Response {
         var failure = EtcdError(.invalidArgument, "there is no endpoint")
         for url in urls {
             do {
                 return try withClient(url) { try $0.call(path, request).get() }
             } catch let error as EtcdError where error.isTemporary {
+                if error.code == .deadlineExceeded { timedOut(url) }
                 // A member's own reason says more than a failed connection to another.
                 if !failure.message.hasPrefix("etcdserver") { failure = error }
             }

@@ -55,7 +55,8 @@ struct ReplaceMemberCommand: ParsableCommand {
                 Pause.sleep(nanoseconds: 500_000_000)
             }
         } while RealClock().monotonicNanoseconds() < deadline
-        throw CommandFailure(message: "the replacement is not complete (\(lastReason)); repeat the command to continue")
+        let reason = lastReason.isEmpty ? "the timeout has passed" : lastReason
+        throw CommandFailure(message: "the replacement is not complete (\(reason)); repeat the command to continue")
     }
 }
 
@@ -65,6 +66,8 @@ private struct Replacement {
     let peerURLs: [Bytes]
     var members: [Member] = []
     var hasPrintedSettings = false
+    /// URLs that have not responded in time. Later calls try them last.
+    var silentURLs: Set<String> = []
 
     /// Executes the next step. Returns true if none is left.
     mutating func step() throws -> Bool {
@@ -125,7 +128,7 @@ private struct Replacement {
             """)
     }
 
-    private func remove(_ old: Member) throws {
+    private mutating func remove(_ old: Member) throws {
         guard let successor = members.first(where: { $0.id != oldID && !$0.isLearner }) else {
             throw CommandFailure(message: "the only voting member cannot be removed first")
         }
@@ -141,10 +144,13 @@ private struct Replacement {
     }
 
     /// Also tries the other members, because the only given endpoint may be that of the old one.
-    private func call<Response: EtcdMessage>(_ method: String, _ request: some EtcdMessage) throws -> Response {
+    private mutating func call<Response: EtcdMessage>(_ method: String, _ request: some EtcdMessage) throws -> Response
+    {
         let others = members.filter { $0.id != oldID && !$0.isLearner }.flatMap(\.clientURLs).map(\.text).filter {
             $0.hasPrefix("http")
         }
-        return try command.client.call("/etcdserverpb." + method, request, at: command.client.urls + others)
+        let urls = command.client.urls + others
+        let ordered = urls.filter { !silentURLs.contains($0) } + urls.filter(silentURLs.contains)
+        return try command.client.call("/etcdserverpb." + method, request, at: ordered) { silentURLs.insert($0) }
     }
 }
