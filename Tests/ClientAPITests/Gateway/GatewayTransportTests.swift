@@ -147,11 +147,12 @@ private final class TestHandler: CallHandler {
         #expect(parts().isEmpty)
     }
 
-    @Test func aRequestMayBeLargerThanTheQueue() {
+    @Test func aRequestMayBeLargerThanTheQueue() throws {
         var queue = GatewayQueue()
         queue.append(.received(1, [Bytes(repeating: 0, count: GatewayQueue.maxByteCount + 1)]), from: 1)
+        queue.append(.opened(try #require(gateway.open("kv/put", "{}"))), from: 2)
         let isAccepted = if case .received = queue.next() { true } else { false }
-        #expect(isAccepted)
+        #expect(isAccepted && parts().isEmpty)
     }
 
     /// The queue does not count it, and the call can outlast its connection.

@@ -71,7 +71,7 @@ package struct GatewayQueue: ~Copyable {
         let byteCount: Int
     }
 
-    /// Memory in bytes above which no further input of clients is added.
+    /// Memory in bytes above which no further input of clients is added. An event counts as at most a quarter of it.
     static let maxByteCount = 72 << 20
     /// A network may use this multiple of the free memory, so that some always remains for others (dynamic threshold;
     /// Choudhury and Hahne, 1998). A single network receives 64 MiB.
@@ -91,7 +91,9 @@ package struct GatewayQueue: ~Copyable {
 
     /// Adds an event. If its input does not fit, its call fails instead.
     package mutating func append(_ event: GatewayEvent, from network: UInt64) {
-        let entry = Entry(event: event, network: network, byteCount: Self.byteCount(of: event))
+        // With high limits for requests, a single one can be larger than the queue, and must not exclude all others.
+        let entry = Entry(
+            event: event, network: network, byteCount: min(Self.byteCount(of: event), Self.maxByteCount / 4))
         switch event {
         case .opened(let request) where !hasRoom(for: entry): request.fail(.overloaded, hasSent: false)
         case .received(let number, _) where !hasRoom(for: entry): append(.dropped(number), from: network)
@@ -102,10 +104,8 @@ package struct GatewayQueue: ~Copyable {
     }
 
     private func hasRoom(for entry: Entry) -> Bool {
-        // With a high `--max-request-bytes`, a single request can be larger than the queue.
-        let added = min(entry.byteCount, Self.maxByteCount / 4)
-        let free = Self.maxByteCount - byteCount - added
-        return networkByteCounts[entry.network, default: 0] + added <= Self.shareFactor * free
+        let free = Self.maxByteCount - byteCount - entry.byteCount
+        return networkByteCounts[entry.network, default: 0] + entry.byteCount <= Self.shareFactor * free
     }
 
     /// Removes and returns the event whose turn it is; nil if there is none. The owner should then `charge` its time.
