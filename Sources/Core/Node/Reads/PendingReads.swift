@@ -37,7 +37,7 @@ struct PendingReads {
         case other(UInt64)
     }
 
-    /// A read whose wait is over.
+    /// A read that is ready or has failed.
     struct Completed {
         var read: Read
         var result: Result<Void, Failure>
@@ -49,8 +49,8 @@ struct PendingReads {
         var readsStore: Bool
     }
 
-    /// Reads in the order of their arrival. One that has already waited elsewhere can have an earlier deadline than the
-    /// previous ones.
+    /// Reads in the order of their arrival. Their deadlines are not sorted, because a read keeps its deadline when it
+    /// is added again.
     private struct Group {
         private(set) var reads: [Waiting] = []
         /// The earliest deadline.
@@ -72,7 +72,7 @@ struct PendingReads {
         }
     }
 
-    /// Reads whose wait is over, in order. They no longer time out.
+    /// Reads that are ready or have failed, in order. They have no deadline.
     private typealias Backlog = Deque<(key: Key, result: Result<Void, Failure>)>
 
     /// All reads. The queues below keep the key of a cancelled read until its index or deadline is reached.
@@ -101,8 +101,8 @@ struct PendingReads {
     /// Maximum number of reads of the store that start together. Each can take a millisecond, and thousands can share a
     /// read index.
     static let maxStoreCount = 128
-    /// The same for all other reads, and for failures. Each takes about 10 microseconds, and 100,000 can wait for a
-    /// quorum.
+    /// Maximum number of other reads and of failures per round. Each takes about 10 microseconds, and 100,000 can wait
+    /// for a quorum.
     static let maxOtherCount = 1024
 
     var isEmpty: Bool { readsByKey.isEmpty }
@@ -156,7 +156,7 @@ struct PendingReads {
         fail(exchange(&requested, with: Group()).reads, .leaderChanged)
     }
 
-    /// Lets the reads fail that have timed out. Returns true if there are any that were not cancelled.
+    /// Marks the expired reads as failed. Returns true if at least one of them was not cancelled.
     mutating func failExpired(now: UInt64) -> Bool {
         if arrived.isEmpty, requested.isEmpty, indexed.isEmpty, contexts.isEmpty { return false }
         var expired = arrived.takeExpired(now: now) + requested.takeExpired(now: now)

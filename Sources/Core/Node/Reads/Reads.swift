@@ -92,7 +92,7 @@ package final class Reads: Component {
         if !pending.hasBacklog { startReads() }
     }
 
-    /// Requests a read index for newly arrived reads, and continues one round of those whose wait is over.
+    /// Requests a read index for newly arrived reads, and handles one round of ready or failed reads.
     private func startReads() {
         // Without a leader, the reads keep waiting.
         if pending.needsReadIndex { try? requestReadIndex() }
@@ -130,8 +130,8 @@ package final class Reads: Component {
 
     var nextDeadline: UInt64 { pending.nextDeadline }
 
-    /// Ends the wait of the reads that have timed out, and requests the read index again if there was no response in
-    /// time. The request or the response may have been lost.
+    /// Marks the expired reads as failed, and requests the read index again if there was no response in time. The
+    /// request or the response may have been lost.
     func tick() {
         let isRequested = pending.isReadIndexRequested
         if pending.failExpired(now: state.now) {
