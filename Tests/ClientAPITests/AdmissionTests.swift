@@ -1,8 +1,21 @@
 import EtcdMessages
+import Node
 import Primitives
 import Testing
 
 @testable import ClientAPI
+
+extension Admission {
+    /// Admits a request at time zero, and ignores the calls that it displaces.
+    fileprivate func admit(
+        _ call: CallID, _ method: EtcdMethod, _ message: RawSpan = RawSpan(), byteCount: Int,
+        isReadOnlyTxn: Bool = false, client: String = "a"
+    ) throws(EtcdError) -> Bool {
+        try admit(
+            call, method, message, byteCount: byteCount, isReadOnlyTxn: isReadOnlyTxn, now: 0, client: { client },
+            displace: { _ in })
+    }
+}
 
 @Suite struct AdmissionTests {
     /// There is room for four lists, and for 16 waiting ones.
@@ -18,7 +31,7 @@ import Testing
 
     @discardableResult
     private func admit(_ index: UInt32, _ client: String, megabytes: Int = 1) throws(EtcdError) -> Bool {
-        try admission.admit(call(index), .range, RawSpan(), byteCount: megabytes << 20, now: 0) { client }
+        try admission.admit(call(index), .range, byteCount: megabytes << 20, client: client)
     }
 
     @Test func clientsReceiveEqualBytesAndSmallRequestsDoNotWait() throws {
@@ -45,8 +58,8 @@ import Testing
         let admission = Admission(
             capacity: capacity, logByteCount: logByteCount, proposedByteCount: { proposedByteCount },
             report: { _, _ in })
-        #expect(try !admission.admit(call(1), .put, RawSpan(), byteCount: 0, now: 0) { "a" })
-        #expect(try admission.admit(call(2), .range, RawSpan(), byteCount: 0, now: 0) { "a" })
+        #expect(try !admission.admit(call(1), .put, byteCount: 0))
+        #expect(try admission.admit(call(2), .range, byteCount: 0))
         #expect(admission.nextDeadline > 0 && admission.next() == nil)
         proposedByteCount -= 1
         #expect(admission.nextDeadline == 0 && admission.next()?.call == call(1))
@@ -57,7 +70,7 @@ import Testing
         let admission = Admission(capacity: 1 << 30, proposedByteCount: { proposedByteCount }, report: { _, _ in })
         for index in UInt32(0)..<6 {
             let byteCount = index < 3 ? 0 : 1 << 20
-            #expect(try !admission.admit(call(index), .txn, RawSpan(), byteCount: byteCount, now: 0) { "a" })
+            #expect(try !admission.admit(call(index), .txn, byteCount: byteCount))
         }
         proposedByteCount = 0
         #expect((0..<7).compactMap { _ in admission.next()?.call.index } == [0, 3, 1, 4, 2, 5])
@@ -73,7 +86,7 @@ import Testing
     @Test func displacedCallsAreReportedAndCounted() throws {
         try admit(0, "a")
         let message = Bytes(repeating: 0, count: 32 * Limits.callByteCount)
-        _ = try unsafe admission.admit(call(1), .range, message.span.bytes, byteCount: 1 << 20, now: 0) { "b" }
+        _ = try unsafe admission.admit(call(1), .range, message.span.bytes, byteCount: 1 << 20, client: "b")
         var displaced: [CallID] = []
         _ = try admission.admit(
             call(2), .range, RawSpan(), byteCount: 1 << 20, now: 0, client: { "c" }, displace: { displaced.append($0) })
@@ -82,7 +95,7 @@ import Testing
 
     @Test func smallRangesThatWaitInTheNodeLeaveRoomForOthers() throws {
         for index in UInt32(0)...4 {
-            _ = try admission.admit(call(index), .range, RawSpan(), byteCount: 100_000, now: 0) { "a" }
+            _ = try admission.admit(call(index), .range, byteCount: 100_000)
         }
         #expect(admission.next() == nil)
         let cost = admission.runningCost
@@ -101,9 +114,7 @@ import Testing
 
     @Test(arguments: [0, 1 << 30]) func readOnlyTransactionsDelayNoOtherKind(byteCount: Int) throws {
         func admit(_ index: UInt32, _ method: EtcdMethod, byteCount: Int, isReadOnlyTxn: Bool = false) throws -> Bool {
-            try admission.admit(
-                call(index), method, RawSpan(), byteCount: byteCount, isReadOnlyTxn: isReadOnlyTxn, now: 0
-            ) { "a" }
+            try admission.admit(call(index), method, byteCount: byteCount, isReadOnlyTxn: isReadOnlyTxn)
         }
         #expect(try (40..<57).count { try admit($0, .txn, byteCount: byteCount, isReadOnlyTxn: true) } < 17)
         #expect(try admit(0, .txn, byteCount: 0) && admit(1, .range, byteCount: 0))
@@ -111,9 +122,14 @@ import Testing
         #expect(try admit(3, .txn, byteCount: (1 << 30) - byteCount, isReadOnlyTxn: true))
     }
 
+    @Test(arguments: [RequestToken.Requester.lock, .monitoring, .peer, .member])
+    func readsWithoutAClientShareOneName(requester: RequestToken.Requester) throws {
+        #expect(try TestMember().services.clientName(of: RequestToken(requester, 1)) == "member")
+    }
+
     @Test func stalledWritesDoNotDelayReads() throws {
         let admitted = try (40..<57).count {
-            try admission.admit(call($0), .put, RawSpan(), byteCount: 0, now: 0) { "a" }
+            try admission.admit(call($0), .put, byteCount: 0)
         }
         #expect(try admitted == 16 && admit(0, "a", megabytes: 0))
     }

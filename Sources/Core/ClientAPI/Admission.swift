@@ -154,7 +154,7 @@ package final class Admission {
     /// - Throws: `overloaded`.
     func admit(
         _ call: CallID, _ method: EtcdMethod, _ message: RawSpan, byteCount: Int, isReadOnlyTxn: Bool = false,
-        now: UInt64, client: () -> String, displace: (CallID) -> Void = { _ in }
+        now: UInt64, client: () -> String, displace: (CallID) -> Void
     ) throws(EtcdError) -> Bool {
         // A request that `next` has returned is dispatched a second time.
         if isRunning(call) { return true }

@@ -158,7 +158,7 @@ package final class EtcdServices: CallHandler {
                 return
             }
             if let stream = stream(message.call) {
-                unsafe deliver(message.bytes.span.bytes, message.call, stream)
+                unsafe deliver(message.method, message.bytes.span.bytes, message.call, stream)
             } else {
                 unsafe execute(message.method, message.bytes.span.bytes, message.call)
             }
@@ -379,7 +379,7 @@ package final class EtcdServices: CallHandler {
             return fail(call, error)
         }
         stream.opened(call)
-        if !isEarly(call, method, message) { deliver(message, call, stream) }
+        if !isEarly(call, method, message) { deliver(method, message, call, stream) }
     }
 
     package func streamOpened(_ call: CallID, method: MethodIndex) {
@@ -391,7 +391,7 @@ package final class EtcdServices: CallHandler {
 
     package func streamMessage(_ call: CallID, message: RawSpan) {
         guard let stream = stream(call), let method = method(of: call) else { return }
-        if isEarly(call, method, message) { updateReads(call, stream) } else { deliver(message, call, stream) }
+        if isEarly(call, method, message) { updateReads(call, stream) } else { deliver(method, message, call, stream) }
     }
 
     package func streamHalfClosed(_ call: CallID) {
@@ -403,17 +403,17 @@ package final class EtcdServices: CallHandler {
         executeLockEffects()
     }
 
-    private func deliver(_ message: RawSpan, _ call: CallID, _ stream: any StreamService) {
+    private func deliver(_ method: EtcdMethod, _ message: RawSpan, _ call: CallID, _ stream: any StreamService) {
         if let audit, !audit.acceptsRequests { return fail(call, AuditTrail.unavailable) }
         do throws(EtcdError) {
             if message.byteCount > Self.maxUncheckedByteCount {
                 try node.check(.largeMessage, responder.sender(of: call))
             }
             try stream.received(message, call)
-            audit?.streamReceived(call, message, nil)
+            audit?.streamReceived(call, method, message, nil)
             updateReads(call, stream)
         } catch {
-            audit?.streamReceived(call, message, error)
+            audit?.streamReceived(call, method, message, error)
             if stream === watches { failedWatchStreamCount &+= 1 }
             if stream === renewals { failedRenewalStreamCount &+= 1 }
             update(call, stream, to: stream.requestsEnded(call, error: error))

@@ -60,12 +60,7 @@ final class AuditTrail {
     /// have none.
     ///
     /// - Parameter error: The reason for the end of the stream, if the request ended it.
-    func streamReceived(_ call: CallID, _ message: RawSpan, _ error: EtcdError?) {
-        guard let index = responder.transport(of: call).method(of: call),
-            let method = EtcdMethod(rawValue: index.rawValue)
-        else {
-            return
-        }
+    func streamReceived(_ call: CallID, _ method: EtcdMethod, _ message: RawSpan, _ error: EtcdError?) {
         var error = error
         if method == .watch, mayDecode(message, method, from: responder.sender(of: call)) {
             guard case .create(let create)? = (try? decoder.decode(WatchRequest.self, message))?.requestUnion else {

@@ -56,11 +56,7 @@ extension LockManager {
         var acquisition = acquisition
         acquisition.step = .puttingKey
         update(token, .acquiring(acquisition))
-        do throws(EtcdError) {
-            try propose(LockRequests.putIfMissing(acquisition.key, acquisition.value, acquisition.lease), token)
-        } catch {
-            fail(token, error)
-        }
+        propose(valid: LockRequests.putIfMissing(acquisition.key, acquisition.value, acquisition.lease), token)
     }
 
     /// Processes the response to `putKey`: the key was put, or already existed.

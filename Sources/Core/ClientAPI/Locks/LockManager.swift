@@ -189,6 +189,11 @@ final class LockManager {
     /// Validates a transaction like that of any client, and proposes it.
     func propose(_ txn: TxnRequest, _ token: RequestToken) throws(EtcdError) {
         try RequestChecks.check(txn, maxTxnOperations: Limits.maxTxnOperations)
+        propose(valid: txn, token)
+    }
+
+    /// Proposes a transaction that is valid for all arguments of the client.
+    func propose(valid txn: TxnRequest, _ token: RequestToken) {
         guard node.quota.admits(cost: QuotaCost.of(txn), token) else { return }
         node.clientProposals.propose(.txn(txn), as: Proposal(.txn, txn), from: sender(token), token)
     }

@@ -160,11 +160,7 @@ package final class MemberChanges: Component {
             do throws(EtcdError) {
                 try state.applier.cluster.check(
                     next.change, isStrict: state.settings.isReconfigurationStrict, reach(for: next.change))
-                guard let requestID = try propose(next.change) else {
-                    waiting.prepend(next)
-                    return
-                }
-                proposed = (.proposed(requestID: requestID), next)
+                proposed = (.proposed(requestID: try propose(next.change)), next)
             } catch {
                 reject(next, error)
             }
@@ -198,10 +194,8 @@ package final class MemberChanges: Component {
         return reach
     }
 
-    /// Appends a change to the log.
-    ///
-    /// - Returns: The request ID; nil if another change is pending or there is no leader.
-    private func propose(_ memberChange: MemberChange) throws(EtcdError) -> UInt64? {
+    /// Appends a change to the log, and returns its request ID. Requires `canPropose`.
+    private func propose(_ memberChange: MemberChange) throws(EtcdError) -> UInt64 {
         var current = memberChange
         // The role can have changed while the update waited.
         if case .update(let id, let peerURLs, _) = memberChange {
@@ -214,10 +208,7 @@ package final class MemberChanges: Component {
         do throws(Raft.ProposalError) {
             _ = try state.raft.propose(type: .confChange, data: data)
         } catch {
-            switch error {
-            case .configurationChangePending, .noLeader: return nil
-            case .transferInProgress, .logFull: throw .proposalDropped
-            }
+            throw .proposalDropped
         }
         return change.id
     }
