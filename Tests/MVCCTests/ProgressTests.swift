@@ -29,6 +29,7 @@ import Testing
         var reports: [RestoreProgress] = []
         let mvcc = try MVCCStore(store: bench.store) { reports.append($0) }
         #expect(mvcc.currentRevision == bench.mvcc.currentRevision)
+        #expect(try MVCCStore(store: bench.store).currentRevision == mvcc.currentRevision, "reports are optional")
         #expect(reports.map(\.recordCount) == [1, 2].map { $0 * RestoreProgress.reportInterval })
         #expect(reports.allSatisfy { $0.byteCount > 0 && $0.byteCount <= $0.totalByteCount })
     }

@@ -127,6 +127,12 @@ import Testing
         #expect(hash?.status == 200 && hash?.body.isEmpty == false)
     }
 
+    @Test func aReplicaWithoutASourceOfMetricsHasNone() throws {
+        let environment = try TestEnvironment(NoCalls())
+        let response = environment.response(to: HTTPRequest(method: "GET", path: "/metrics")) { .monitoring($0) }
+        #expect(response?.status == 200 && response?.body.isEmpty == true)
+    }
+
     @Test func theVariablesShowTheStateOfRaft() throws {
         let environment = try TestEnvironment(NoCalls())
         environment.settle()

@@ -1,3 +1,4 @@
+import COpenSSL
 import Primitives
 import Testing
 
@@ -26,6 +27,18 @@ import Testing
     private func isUnknown(_ rejection: CertificateRejection?, because text: String) -> Bool {
         guard case .unknownAuthority(let hint?) = rejection else { return false }
         return hint.contains(text)
+    }
+
+    /// OpenSSL's configuration can disable an algorithm. The library context of this test applies only to its thread.
+    @Test func aSignatureIsInvalidIfOpenSSLCannotVerifyIt() throws {
+        let (authority, chain) = (root.selfSigned, [leaf.signed(by: root)])
+        let library = unsafe OSSL_LIB_CTX_new()
+        let previous = unsafe OSSL_LIB_CTX_set0_default(library)
+        defer { unsafe OSSL_LIB_CTX_free(OSSL_LIB_CTX_set0_default(previous)) }
+        let policy = try CertificatePolicy(trusting: authority)
+        #expect(policy.rejection(chain) == nil)
+        try #require(unsafe EVP_set_default_properties(library, "provider=none") == 1)
+        #expect(isUnknown(policy.rejection(chain), because: "invalid signature"))
     }
 
     @Test func keyUsages() throws {
