@@ -43,6 +43,29 @@ import Watch
         #expect(member.node.store.openViewCount == 1 && member.node.responses.usedByteCount == 0)
     }
 
+    /// Opening the file verifies all checksums. Later damage is noticed if it breaks the structure, as it does in the
+    /// number of a bucket's root page, which follows the bucket's name.
+    @Test func aStartReportsDamageBeforeAndAfterTheVerification() throws {
+        let (member, path) = (try member(), "/data/member/snap/db")
+        let names = try #require(member.disk.contents(of: path)).ranges(of: Bytes(text: "meta"))
+        var reasons: [String] = []
+        for number in 1... {
+            let disk = member.crashed()
+            disk.beforeOperation = { [unowned disk] current, _ in
+                for name in names where current == number { disk.flipBit(0, at: name.upperBound + 3, of: path) }
+            }
+            do {
+                try Node.open(disk: disk, settings: TestMember.settings, monotonicNanoseconds: 0, unixNanoseconds: 0)
+                    .node.close()
+            } catch {
+                reasons.append("\(error)")
+            }
+            if disk.operationCount < number { break }
+        }
+        #expect(
+            reasons.first?.contains("checksum") == true && reasons.last?.contains("\(1 << 24)") == true, "\(reasons)")
+    }
+
     @Test func aRangeFailsInItsJobAndReleasesItsView() throws {
         let member = try member { $0.rangeSlice.keyCount = 1 }
         var request = RangeRequest()
