@@ -197,7 +197,10 @@ private final class FilteredConnection {
             client.grant(nil, byteCount: 50_000)
             settle()
         }
-        if !client.isDamaged, !filter.isClosed { checkProgress() }
+        if !client.isDamaged, !filter.isClosed {
+            checkProgress()
+            checkWindows()
+        }
         client.grant(nil, byteCount: 1 << 28)
         for stream in client.streams where stream.isOpen { client.end(stream) }
         settle()
@@ -226,9 +229,23 @@ private final class FilteredConnection {
             assertAlways(stream.receivedBody == stream.expectedBody, "a request has stalled")
             if stream.isRequestEnded {
                 assertAlways(stream.isEndReceived || stream.hasInvalidMessage, "the end of a request has stalled")
-            } else {
-                assertAlways(stream.sendCredit + stream.sentByteCount == stream.grantedByteCount, "a window has leaked")
+            } else if !stream.hasInvalidMessage {
+                // The filter ignores all data after an invalid message.
+                let window = (1 << 20) + stream.sendCredit
+                assertAlways(stream.withheldByteCount <= window / 64, "a window update has stalled")
             }
+        }
+    }
+
+    /// Checks that the client receives every byte of the backends' window updates. The filter combines small updates,
+    /// so the backends first send large ones.
+    private func checkWindows() {
+        for backend in Backend.allCases.compactMap({ backends[$0] }) {
+            for id in backend.openStreams { backend.grant(id, byteCount: 1 << 24) }
+        }
+        settle()
+        for stream in client.streams where stream.isOpen && !stream.isAborted && !stream.isRequestEnded {
+            assertAlways(stream.withheldByteCount == 0, "a window has leaked")
         }
     }
 

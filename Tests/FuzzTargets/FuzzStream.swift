@@ -48,6 +48,8 @@ final class FuzzStream {
     var isEndReceived = false
     /// Sum of the backend's window updates in bytes.
     var grantedByteCount = 0
+    /// Sum in bytes of the backend's window updates that the client has not received.
+    var withheldByteCount: Int { grantedByteCount - sentByteCount - sendCredit }
     var responseFields: [Field] = []
     var response: Bytes = []
     var isResponseEnded = false
