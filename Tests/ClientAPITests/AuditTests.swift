@@ -142,6 +142,28 @@ import Testing
         }
     }
 
+    /// These methods check the permission after the request has arrived. Both requests have their key in field 1.
+    @Test(arguments: ["/etcdserverpb.KV/RangeStream", "/v3electionpb.Election/Observe"])
+    func aServerStreamIsRecordedWithItsFirstMessageOrItsError(path: String) throws {
+        try TestMember.with(services: records.settings) { member in
+            try member.put("k/1")
+            try member.enableAuthentication()
+            let (reader, stranger) = (try member.metadata(of: "reader"), try member.metadata(of: "stranger"))
+            var request = RangeRequest()
+            request.key = Bytes(text: "k")
+            _ = records.take()
+            _ = try member.end(
+                of: member.client.startServerStream(path, message: request.encoded(), metadata: stranger))
+            #expect(records.take().map { $0.contains(#""code":"ok""#) } == [false])
+            let call = member.client.startServerStream(path, message: request.encoded(), metadata: reader)
+            _ = try member.nextMessage(of: call)
+            #expect(records.take().map { $0.contains(#""code":"ok""#) } == [true])
+            member.client.cancel(call)
+            member.runUntilIdle()
+            #expect(records.take().isEmpty)
+        }
+    }
+
     @Test func requestsAreRejectedWhileTheLogCannotBeWritten() throws {
         try TestMember.with(services: records.settings) { member in
             try member.put("a")

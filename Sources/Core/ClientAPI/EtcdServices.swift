@@ -423,6 +423,7 @@ package final class EtcdServices: CallHandler {
     /// Sends the next message of a stream, if there is one and the transport accepts it.
     private func send(on call: CallID) {
         guard let stream = stream(call), transports[call].canSend(call) else { return }
+        audit?.end(call, .success(node.mvcc.currentRevision))
         update(call, stream, to: stream.sendNext(call))
     }
 

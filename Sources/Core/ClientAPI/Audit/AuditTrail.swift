@@ -6,9 +6,10 @@ package import Primitives
 
 /// Creates the records of the audit log (`--audit-log`). etcd has no such log.
 ///
-/// There is a record for each response to a unary call, and for each request on a stream.
+/// There is a record for the first response to each call with a single request, and for each request on a
+/// bidirectional stream.
 final class AuditTrail {
-    /// A unary request in progress.
+    /// A request that has no response yet.
     private struct Entry {
         var record: AuditRecord
         /// True if this member does not know the token yet.
@@ -33,7 +34,7 @@ final class AuditTrail {
 
     var acceptsRequests: Bool { output.acceptsRequests() }
 
-    /// Records the start of a unary call.
+    /// Records the start of a call with a single request.
     func begin(_ call: CallID, _ method: EtcdMethod, _ message: RawSpan) {
         entries[call] = entry(call, method, message)
     }
@@ -45,7 +46,7 @@ final class AuditTrail {
         entries[call]?.record.add(AuditSubject(method, message, decoder).members)
     }
 
-    /// Writes the record of a unary call before its response is sent. Does nothing for other calls.
+    /// Writes the record of a call before its first response is sent. Does nothing if no record is pending.
     func end(_ call: CallID, _ result: Result<Int64, EtcdError>) {
         guard var entry = entries.removeValue(forKey: call) else { return }
         if entry.lacksUser, case .user(let name, _) = responder.sender(of: call) {
@@ -56,11 +57,12 @@ final class AuditTrail {
         write(entry.record, result)
     }
 
-    /// Writes the record of a request on a stream. The client's other messages, such as the cancellation of a watch,
-    /// have none.
+    /// Records a request on a stream. Other messages, such as the cancellation of a watch, have no record.
     ///
     /// - Parameter error: The reason for the end of the stream, if the request ended it.
     func streamReceived(_ call: CallID, _ method: EtcdMethod, _ message: RawSpan, _ error: EtcdError?) {
+        // The node checks the permission later.
+        if method.kind == .serverStream, error == nil { return begin(call, method, message) }
         var error = error
         if method == .watch, mayDecode(message, method, from: responder.sender(of: call)) {
             guard case .create(let create)? = (try? decoder.decode(WatchRequest.self, message))?.requestUnion else {
