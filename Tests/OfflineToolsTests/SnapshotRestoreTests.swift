@@ -75,7 +75,7 @@ import Testing
         restore.dataDirectory = "/other"
         restore.revisionIncrease = .max
         #expect(throws: OfflineError.self) { try restore.run(on: disk) }
-        #expect(disk.names(in: "/other").isEmpty)
+        #expect(disk.names(in: "/other") == ["restore.tmp"])
     }
 
     @Test func filesWithoutAValidDigestAreRejected() throws {
@@ -86,7 +86,7 @@ import Testing
         #expect(throws: OfflineError("snapshot missing hash but --skip-hash-check=false")) { try copy.run(on: disk) }
         disk.flipBit(0, at: 0, of: SampleSnapshot.path)
         #expect(throws: OfflineError.self) { try restore().run(on: disk) }
-        #expect(disk.names(in: "/data").isEmpty)
+        #expect(disk.names(in: "/data") == ["restore.tmp"])
         copy.skipsHashCheck = true
         try copy.run(on: disk)
         try start(disk) { #expect($0.node.mvcc.keyCount == SampleSnapshot.keyCount) }
@@ -208,22 +208,25 @@ import Testing
         #expect(throws: NodeError.self) { try start(disk, log: "/log") { _ in } }
     }
 
+    /// Once the restore has created its directory, no member may start with an empty store there.
     @Test func aFailedOperationIsReported() throws {
-        var number = 1
+        var (number, markedCount) = (1, 0)
         while true {
             let disk = try SampleSnapshot.disk()
             disk.inject(.fail(.noSpace), at: disk.operationCount + number)
             do throws(OfflineError) {
                 try restore().run(on: disk)
             } catch {
-                #expect(!disk.names(in: "/data").contains("restore.tmp"))
+                #expect(disk.names(in: "/data/restore.tmp").isEmpty, "the incomplete copy is removed")
+                #expect(markedCount == 0 || !disk.names(in: "/data").isEmpty, "operation \(number)")
+                if disk.names(in: "/data") == ["restore.tmp"] { markedCount += 1 }
                 number += 1
                 continue
             }
             if disk.hasFaults { break }
             number += 1
         }
-        #expect(number > 40)
+        #expect(number > 40 && markedCount > 20)
     }
 
     @Test func anUnknownNameIsRejected() throws {
@@ -231,7 +234,15 @@ import Testing
         #expect(throws: OfflineError("couldn't find local name \"d\" in the initial cluster configuration")) {
             try restore(named: "d").run(on: disk)
         }
-        #expect(disk.names(in: "/data").isEmpty)
+        #expect(disk.names(in: "/data") == ["restore.tmp"])
+    }
+
+    /// Some deployments restore a snapshot if there is one, and otherwise start a new cluster.
+    @Test(arguments: [[], ["restore.tmp"]]) func aMissingSnapshotChangesNothing(names: [String]) throws {
+        let disk = SimulatedDisk()
+        for name in names { disk.placeDirectory("/data/\(name)") }
+        #expect(throws: OfflineError.self) { try restore().run(on: disk) }
+        #expect(disk.names(in: "/data") == names)
     }
 
     @Test func anUnfinishedRestorePreventsAStartUntilItIsRepeated() throws {

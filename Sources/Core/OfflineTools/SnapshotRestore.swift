@@ -14,8 +14,8 @@ internal import Store
 /// data directory ── restore.tmp/member ── snap/db, snap/*.snap, wal/*      built and synced
 ///              └─── member                                                 renamed when complete
 /// ```
-/// An interrupted restore therefore leaves no directory from which a member would start with incomplete data. The next
-/// restore removes the incomplete files.
+/// A restore that is interrupted or fails therefore leaves no directory from which a member would start with incomplete
+/// data. The next restore removes the incomplete files. A missing or empty snapshot changes nothing.
 package struct SnapshotRestore {
     package var snapshotPath: String
     package var dataDirectory: String
@@ -58,6 +58,11 @@ package struct SnapshotRestore {
     @discardableResult
     package func run(on disk: any Disk) throws(OfflineError) -> Int64? {
         try checkTargets(disk)
+        let source = try reporting { () throws(DiskError) in try disk.open(snapshotPath, .readOnly) }
+        defer { source.close() }
+        let snapshot = try reporting { () throws(DiskError) in try SavedSnapshot(source) }
+        // The store would take an empty file for a new one.
+        guard snapshot.databaseByteCount > 0 else { throw OfflineError("snapshot \"\(snapshotPath)\" is empty") }
         var unfinished = NodeSettings(dataDirectory: "\(dataDirectory)/\(Self.unfinishedName)")
         unfinished.walDirectory = logDirectory.map { path in
             separateLogDirectory == nil
@@ -67,18 +72,19 @@ package struct SnapshotRestore {
         let bootstrap = ClusterBootstrap(members: members, clusterToken: clusterToken)
         do throws(OfflineError) {
             try reporting { () throws(DiskError) in
-                try disk.removeTree(unfinished.dataDirectory)
+                try disk.removeTree(unfinished.memberDirectory)
                 try disk.removeTree(unfinished.logDirectory)
                 try DataDirectory.make(unfinished.snapDirectory, disk)
             }
-            try copyDatabase(to: unfinished.storePath, disk)
+            try copyDatabase(of: snapshot, to: unfinished.storePath, disk)
             let revision = try changeDatabase(BackendFile(disk: disk, path: unfinished.storePath), bootstrap)
             try writeLog(unfinished, bootstrap, disk)
             try reporting { () throws(DiskError) in try finish(unfinished, disk) }
             return revision
         } catch {
-            // An incomplete copy may fill the disk. If the removal fails, the next restore repeats it.
-            try? disk.removeTree(unfinished.dataDirectory)
+            // An incomplete copy may fill the disk. If the removal fails, the next restore repeats it. The directory
+            // above it stays, and prevents a start without keys.
+            try? disk.removeTree(unfinished.memberDirectory)
             try? disk.removeTree(unfinished.logDirectory)
             throw error
         }
@@ -158,12 +164,7 @@ package struct SnapshotRestore {
 
     // MARK: Database
 
-    private func copyDatabase(to path: String, _ disk: any Disk) throws(OfflineError) {
-        let source = try reporting { () throws(DiskError) in try disk.open(snapshotPath, .readOnly) }
-        defer { source.close() }
-        let snapshot = try reporting { () throws(DiskError) in try SavedSnapshot(source) }
-        // The store would take an empty file for a new one.
-        guard snapshot.databaseByteCount > 0 else { throw OfflineError("snapshot \"\(snapshotPath)\" is empty") }
+    private func copyDatabase(of snapshot: SavedSnapshot, to path: String, _ disk: any Disk) throws(OfflineError) {
         guard snapshot.digest != nil || skipsHashCheck else {
             throw OfflineError("snapshot missing hash but --skip-hash-check=false")
         }
