@@ -1,8 +1,11 @@
 """`martletutl replace-member` with the command of docs/replacing-members.md, which is killed after each of its steps."""
+import contextlib
 import os
 import re
+import select
 import socket
 import subprocess
+import threading
 
 import pytest
 
@@ -66,3 +69,32 @@ def test_a_silent_endpoint_is_tried_only_once():
         silent.accept()[0].close()
         with pytest.raises(BlockingIOError):
             silent.accept()
+
+
+def relay_without_response(listener, endpoint, text):
+    """Relays connections to an endpoint, one at a time, until a client sends a text. Forwards the text, but not its response."""
+    while True:
+        with listener.accept()[0] as client, socket.create_connection(endpoint.rsplit(":", 1)) as server, contextlib.suppress(ConnectionResetError):
+            while data := (source := select.select([client, server], [], [])[0][0]).recv(65536):
+                (server if source is client else client).sendall(data)
+                if source is client and text in data:
+                    while client.recv(65536):
+                        pass
+                    return
+
+
+def test_an_addition_whose_response_is_lost_is_continued():
+    with Cluster(["martlet"]) as cluster, socket.create_server(("127.0.0.1", 0)) as listener:
+        old, new = cluster.leader(), cluster.member("martlet")
+        threading.Thread(target=relay_without_response, args=(listener, old.endpoint, new.peer_url.encode()), daemon=True).start()
+        endpoints = f"127.0.0.1:{listener.getsockname()[1]},{old.endpoint}"
+        output = run_until(commands(old.status()["header"]["member_id"], new, endpoints)[0], "has not started")
+        assert "Peer URLs already exists" in output
+
+
+def test_the_peer_urls_of_another_member_are_rejected_at_once():
+    with Cluster(["martlet"]) as cluster:
+        old, new = cluster.leader(), cluster.member("martlet")
+        command = commands(old.status()["header"]["member_id"], new, old.endpoint)[0]
+        code, _, error = run(*[old.peer_url if word == new.peer_url else word for word in command])
+        assert code == 1 and "Peer URLs already exists" in error and "waiting" not in error

@@ -93,12 +93,23 @@ private struct Replacement {
             guard old != nil || command.removeFirst else {
                 throw CommandFailure(message: "there is no member \(command.id)")
             }
-            var request = MemberAddRequest()
-            (request.peerURLs, request.isLearner) = (peerURLs, true)
-            let _: MemberAddResponse = try call("Cluster/MemberAdd", request)
-            ConsoleLog.info("added the new member as a learner")
+            try addLearner()
         }
         return false
+    }
+
+    private mutating func addLearner() throws {
+        var request = MemberAddRequest()
+        (request.peerURLs, request.isLearner) = (peerURLs, true)
+        do {
+            let _: MemberAddResponse = try call("Cluster/MemberAdd", request)
+        } catch let error as EtcdError
+            where error == .peerURLExist && !members.flatMap(\.peerURLs).contains(where: peerURLs.contains)
+        {
+            // The URLs were free, so an attempt without a response has succeeded.
+            throw EtcdError(.unavailable, error.message)
+        }
+        ConsoleLog.info("added the new member as a learner")
     }
 
     private mutating func promote(_ learner: Member) throws {
