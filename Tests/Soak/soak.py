@@ -41,7 +41,7 @@ RESTART_EVERY, CLUSTER_RESTART_EVERY = 20.0, 60.0  # seconds between two restart
 COMPACT_EVERY, COMPACT_BEHIND = 3.0, 12.0  # seconds
 MEMORY_GROWTH = 0.25  # permitted growth of anonymous memory after the restarts, as a fraction of its mean
 MEMORY_SLACK = 24 << 20  # growth in bytes that is always permitted
-DESCRIPTOR_SPREAD = 8
+DESCRIPTOR_SPREAD = 4
 
 
 class Soak:
@@ -148,14 +148,14 @@ def check_results(soak: Soak) -> dict:
     # The last member of a cluster receives more clients until each of the others has been restarted.
     others = len(soak.cluster.members) - 1
     life = soak.sampler.last_life(min(60, soak.seconds * 0.1) + min(others * soak.restart_every, soak.seconds / 2))
-    minutes = [life[start:start + 60] for start in range(0, len(life), 60)]
+    minutes = [life[start:start + 60] for start in range(0, max(1, len(life) - 50), 60)]
     note("MiB in each minute: " + " ".join(f"{statistics.median(sample.anonymous for sample in minute) / 2**20:.0f}" for minute in minutes))
     span = life[-1].seconds - life[0].seconds
     memory = [(sample.seconds, sample.anonymous) for sample in life]
     mean = sum(value for _, value in memory) / len(memory)
     growth = slope(memory) * span
-    # The connections to another member are closed for a moment when it is restarted.
-    descriptors = [max(sample.descriptors for sample in minute) for minute in minutes] if others else [sample.descriptors for sample in life]
+    # The restart of another member closes its connections for a moment, and opens up to eight others, which end after 20 idle seconds.
+    descriptors = [statistics.median_low(sample.descriptors for sample in minute) for minute in minutes] if others else [sample.descriptors for sample in life]
     check(f"no missing, repeated or incorrect event among {counts.get('events', 0)} events", not soak.tally.errors, "\n       ".join(soak.tally.errors[:6]))
     check(f"each cache equals the store at {counts.get('bookmarks compared', 0)} bookmarks and at the end",
           counts.get("caches equal at the end") == len(RESOURCES) and counts.get("bookmarks compared", 0) > soak.seconds / 5, counts)
