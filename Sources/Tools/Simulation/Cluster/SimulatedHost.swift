@@ -267,7 +267,7 @@ final class SimulatedHost {
         _ = disk.takeTriggeredFaults()
         let storeEnd = isStoreStepCompleted ? member.stepStore() : nil
         if isStoreStepCompleted, storeEnd == nil {
-            noteDisk(.store, member, now: now)
+            noteDisk(.store, member, wasStopped: member.node.isStopped, now: now)
             if !concernsCore(now: now) {
                 // Steps in the middle of a commit concern only the disk.
                 ran.isNews = false
@@ -278,16 +278,18 @@ final class SimulatedHost {
         wake(now: now)
         var hasActed = false
         if let storeEnd {
+            let wasStopped = member.node.isStopped
             member.handle(.completed(storeEnd))
-            noteDisk(.store, member, now: now)
+            noteDisk(.store, member, wasStopped: wasStopped, now: now)
             hasActed = true
         }
         for actor in [SimulatedMember.Actor.log, .reader, .installer, .passwords, .clients]
         where take(actor, completedBy: now, &ran) {
             _ = disk.takeTriggeredFaults()
             let attempted = actor == .log ? member.nextBatch : nil
+            let wasStopped = member.node.isStopped
             let batch = member.run(actor)
-            noteDisk(actor, member, now: now)
+            noteDisk(actor, member, wasStopped: wasStopped, now: now)
             if let batch {
                 note(batch)
             } else if let attempted {
@@ -336,11 +338,13 @@ final class SimulatedHost {
     }
 
     /// Records the duration and the errors of a queue's disk calls.
-    private func noteDisk(_ actor: SimulatedMember.Actor, _ member: SimulatedMember, now: UInt64) {
+    ///
+    /// - Parameter wasStopped: True if the node had stopped before. A removed member then only waits for its clients.
+    private func noteDisk(_ actor: SimulatedMember.Actor, _ member: SimulatedMember, wasStopped: Bool, now: UInt64) {
         if disk.latency != nil { busyUntil[actor] = now + disk.takeBusyNanoseconds() }
         // If a snapshot cannot be prepared, the leader sends another one. Only errors of the log and the store are
         // subject to ordering rule 5.
-        guard actor == .log || actor == .store, member.isRunning else { return }
+        guard actor == .log || actor == .store, member.isRunning, !wasStopped else { return }
         ignoredFaults += disk.takeTriggeredFaults().filter { if case .fail = $0.fault { true } else { false } }
     }
 
