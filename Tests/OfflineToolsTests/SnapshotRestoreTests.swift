@@ -247,7 +247,7 @@ import Testing
 
     @Test func anUnfinishedRestorePreventsAStartUntilItIsRepeated() throws {
         let disk = try SampleSnapshot.disk()
-        disk.placeDirectory("/data/restore.tmp")
+        disk.placeDirectory("/data/restore.tmp/foreign")
         let settings = NodeSettings(dataDirectory: "/data")
         let text =
             #"the restore of "/data" is incomplete: repeat it, or remove "/data/restore.tmp" to start without it"#

@@ -247,7 +247,7 @@ package struct SnapshotRestore {
     private func finish(_ unfinished: NodeSettings, _ disk: any Disk) throws(DiskError) {
         try disk.syncDirectory(unfinished.memberDirectory)
         try disk.rename(unfinished.memberDirectory, to: restored.memberDirectory)
-        try disk.removeDirectory(unfinished.dataDirectory)
+        try disk.removeTree(unfinished.dataDirectory)
         try disk.syncDirectory(dataDirectory)
         if let logDirectory = separateLogDirectory {
             try disk.rename(unfinished.logDirectory, to: logDirectory)
