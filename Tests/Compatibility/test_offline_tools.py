@@ -200,6 +200,15 @@ def test_start_after_an_interrupted_restore(snapshot: str, tmp_path) -> None:  #
         check("the restore can be repeated", count == live_keys(snapshot), count)
 
 
+def test_a_restore_follows_no_link(snapshot: str, tmp_path) -> None:  # pylint: disable=redefined-outer-name
+    other, data = tmp_path / "other", tmp_path / "data"
+    assert run(MARTLETUTL, "snapshot", "restore", snapshot, "--data-dir", other)[0] == 0
+    data.mkdir()
+    (data / "restore.tmp").symlink_to(other)
+    assert run(MARTLETUTL, "snapshot", "restore", snapshot, "--data-dir", data)[0] == 0
+    assert [os.listdir(other), os.listdir(data)] == [["member"], ["member"]]
+
+
 @pytest.mark.parametrize("is_restored", [False, True])
 def test_wal_dir_on_its_own_volume(snapshot: str, is_restored: bool, tmp_path) -> None:  # pylint: disable=redefined-outer-name
     """The directory is a link, and contains `lost+found`."""

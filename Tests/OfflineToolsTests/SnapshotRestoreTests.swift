@@ -116,6 +116,27 @@ import Testing
         #expect(disk.contents(of: "/data/member/x") == [1])
     }
 
+    @Test(arguments: ["/data/restore.tmp", "/data/restore.tmp/snapshot.db", "/data/other"])
+    func foreignFilesAreNotRemoved(path: String) throws {
+        let disk = try SampleSnapshot.disk()
+        disk.place([1], at: path)
+        #expect(throws: OfflineError.self) { try restore().run(on: disk) }
+        #expect(disk.contents(of: path) == [1])
+    }
+
+    @Test func aSecondRestoreDoesNotDisturbARunningOne() throws {
+        let disk = try SampleSnapshot.disk()
+        var first = restore()
+        first.update = { _ in
+            #expect(throws: OfflineError("data-dir \"/data\" is used by another restore")) {
+                try restore(named: "d").run(on: disk)
+            }
+            return 0
+        }
+        try first.run(on: disk)
+        try start(disk) { #expect($0.node.mvcc.keyCount == SampleSnapshot.keyCount) }
+    }
+
     /// After a crash at any disk operation, the data directory contains either a complete member or none, and the
     /// restore can be repeated.
     @Test(arguments: [nil, "/log"])
@@ -217,7 +238,7 @@ import Testing
             do throws(OfflineError) {
                 try restore().run(on: disk)
             } catch {
-                #expect(disk.names(in: "/data/restore.tmp").isEmpty, "the incomplete copy is removed")
+                #expect(!disk.names(in: "/data/restore.tmp").contains("member"), "the incomplete copy is removed")
                 #expect(markedCount == 0 || !disk.names(in: "/data").isEmpty, "operation \(number)")
                 if disk.names(in: "/data") == ["restore.tmp"] { markedCount += 1 }
                 number += 1
@@ -247,7 +268,9 @@ import Testing
 
     @Test func anUnfinishedRestorePreventsAStartUntilItIsRepeated() throws {
         let disk = try SampleSnapshot.disk()
-        disk.placeDirectory("/data/restore.tmp/foreign")
+        disk.placeDirectory("/data/restore.tmp/member")
+        // A rejected start with `--auto-tls` creates this directory.
+        disk.placeDirectory("/data/fixtures")
         let settings = NodeSettings(dataDirectory: "/data")
         let text =
             #"the restore of "/data" is incomplete: repeat it, or remove "/data/restore.tmp" to start without it"#

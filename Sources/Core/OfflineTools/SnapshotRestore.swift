@@ -11,7 +11,8 @@ internal import Store
 /// `etcdutl/snapshot/v3_snapshot.go`, `Restore`).
 ///
 /// ```
-/// data directory ── restore.tmp/member ── snap/db, snap/*.snap, wal/*      built and synced
+/// data directory ── restore.tmp/lock                                       excludes other restores
+///              ├─── restore.tmp/member ── snap/db, snap/*.snap, wal/*      built and synced
 ///              └─── member                                                 renamed when complete
 /// ```
 /// A restore that is interrupted or fails therefore leaves no directory from which a member would start with incomplete
@@ -37,6 +38,9 @@ package struct SnapshotRestore {
     var update: (Store) throws(OfflineError) -> UInt64 = { _ in 0 }
 
     private static let unfinishedName = "restore.tmp"
+    private static let lockName = "lock"
+
+    private var unfinishedDirectory: String { "\(dataDirectory)/\(Self.unfinishedName)" }
 
     /// The paths of the restored member, except for a separate log directory.
     private var restored: NodeSettings { NodeSettings(dataDirectory: dataDirectory) }
@@ -63,7 +67,11 @@ package struct SnapshotRestore {
         let snapshot = try reporting { () throws(DiskError) in try SavedSnapshot(source) }
         // The store would take an empty file for a new one.
         guard snapshot.databaseByteCount > 0 else { throw OfflineError("snapshot \"\(snapshotPath)\" is empty") }
-        var unfinished = NodeSettings(dataDirectory: "\(dataDirectory)/\(Self.unfinishedName)")
+        let lock = try lockUnfinishedDirectory(disk)
+        defer { lock.close() }
+        // Another restore may have finished since the first check.
+        try checkTargets(disk)
+        var unfinished = NodeSettings(dataDirectory: unfinishedDirectory)
         unfinished.walDirectory = logDirectory.map { path in
             separateLogDirectory == nil
                 ? unfinished.memberDirectory + path.dropFirst(restored.memberDirectory.count)
@@ -79,7 +87,7 @@ package struct SnapshotRestore {
             try copyDatabase(of: snapshot, to: unfinished.storePath, disk)
             let revision = try changeDatabase(BackendFile(disk: disk, path: unfinished.storePath), bootstrap)
             try writeLog(unfinished, bootstrap, disk)
-            try reporting { () throws(DiskError) in try finish(unfinished, disk) }
+            try reporting { () throws(DiskError) in try finish(unfinished, releasing: lock, disk) }
             return revision
         } catch {
             // An incomplete copy may fill the disk. If the removal fails, the next restore repeats it. The directory
@@ -151,14 +159,35 @@ package struct SnapshotRestore {
     }
 
     private func checkTargets(_ disk: any Disk) throws(OfflineError) {
-        let names = try reporting { () throws(DiskError) in
-            try disk.exists(dataDirectory) ? disk.list(dataDirectory) : []
+        let isFree = try reporting { () throws(DiskError) in
+            guard try disk.exists(dataDirectory) else { return true }
+            guard try disk.exists(unfinishedDirectory) else { return try disk.list(dataDirectory).isEmpty }
+            // The directory was empty before the unfinished restore. A rejected start may have added certificates.
+            let isOwn = try Set(disk.list(unfinishedDirectory)).isSubset(of: ["member", Self.lockName])
+            return try !disk.exists(restored.memberDirectory) && isOwn
         }
-        guard names.allSatisfy({ $0 == Self.unfinishedName }) else {
-            throw OfflineError("data-dir \"\(dataDirectory)\" not empty or could not be read")
-        }
+        guard isFree else { throw OfflineError("data-dir \"\(dataDirectory)\" not empty or could not be read") }
         if let logDirectory, try reporting({ () throws(DiskError) in try disk.exists(logDirectory) }) {
             throw OfflineError("wal-dir \"\(logDirectory)\" exists")
+        }
+    }
+
+    /// Creates `restore.tmp` if necessary, and returns its locked file.
+    private func lockUnfinishedDirectory(_ disk: any Disk) throws(OfflineError) -> any DiskFile {
+        do throws(DiskError) {
+            // Removes a symbolic link, which could lead to the data of another member.
+            do throws(DiskError) {
+                try disk.remove(unfinishedDirectory)
+            } catch {
+                guard error.kind == .notFound || error.kind == .isDirectory else { throw error }
+            }
+            try DataDirectory.make(unfinishedDirectory, disk)
+            let file = try disk.open("\(unfinishedDirectory)/\(Self.lockName)", .create)
+            try file.lock(.flock)
+            return file
+        } catch {
+            throw OfflineError(
+                error.kind == .locked ? "data-dir \"\(dataDirectory)\" is used by another restore" : "\(error)")
         }
     }
 
@@ -244,9 +273,11 @@ package struct SnapshotRestore {
     ///
     /// A separate log directory comes last: a member does not start with a database without a log, but it would start
     /// with a log without a database.
-    private func finish(_ unfinished: NodeSettings, _ disk: any Disk) throws(DiskError) {
+    private func finish(_ unfinished: NodeSettings, releasing lock: any DiskFile, _ disk: any Disk) throws(DiskError) {
         try disk.syncDirectory(unfinished.memberDirectory)
         try disk.rename(unfinished.memberDirectory, to: restored.memberDirectory)
+        // The member now excludes other restores. NFS cannot remove a directory with an open file.
+        lock.close()
         try disk.removeTree(unfinished.dataDirectory)
         try disk.syncDirectory(dataDirectory)
         if let logDirectory = separateLogDirectory {
