@@ -71,30 +71,33 @@ def test_a_silent_endpoint_is_tried_only_once():
             silent.accept()
 
 
-def relay_without_response(listener, endpoint, text):
-    """Relays connections to an endpoint, one at a time, until a client sends a text. Forwards the text, but not its response."""
+def relay_without_response(listener, endpoint, text, breaks):
+    """Relays connections to an endpoint, one at a time, until the server sends a text. It then breaks the connection, or stays silent."""
     while True:
         with listener.accept()[0] as client, socket.create_connection(endpoint.rsplit(":", 1)) as server, contextlib.suppress(ConnectionResetError):
             while data := (source := select.select([client, server], [], [])[0][0]).recv(65536):
-                (server if source is client else client).sendall(data)
-                if source is client and text in data:
-                    while client.recv(65536):
+                if source is server and text in data:
+                    while not breaks and client.recv(65536):
                         pass
                     return
+                (server if source is client else client).sendall(data)
 
 
-def test_an_addition_whose_response_is_lost_is_continued():
+@pytest.mark.parametrize("breaks", [False, True])
+def test_an_addition_whose_response_is_lost_is_continued(breaks):
+    """The error of the second attempt depends on its time, because attempts in the same second compute the same ID."""
     with Cluster(["martlet"]) as cluster, socket.create_server(("127.0.0.1", 0)) as listener:
         old, new = cluster.leader(), cluster.member("martlet")
-        threading.Thread(target=relay_without_response, args=(listener, old.endpoint, new.peer_url.encode()), daemon=True).start()
+        threading.Thread(target=relay_without_response, args=(listener, old.endpoint, new.peer_url.encode(), breaks), daemon=True).start()
         endpoints = f"127.0.0.1:{listener.getsockname()[1]},{old.endpoint}"
         output = run_until(commands(old.status()["header"]["member_id"], new, endpoints)[0], "has not started")
-        assert "Peer URLs already exists" in output
+        assert "already exist" in output
 
 
-def test_the_peer_urls_of_another_member_are_rejected_at_once():
-    with Cluster(["martlet"]) as cluster:
-        old, new = cluster.leader(), cluster.member("martlet")
-        command = commands(old.status()["header"]["member_id"], new, old.endpoint)[0]
-        code, _, error = run(*[old.peer_url if word == new.peer_url else word for word in command])
-        assert code == 1 and "Peer URLs already exists" in error and "waiting" not in error
+def test_the_peer_urls_of_another_member_are_rejected_before_any_change():
+    with Cluster(["martlet"] * 2) as cluster:
+        old, other, new = cluster.leader(), cluster.followers()[0], cluster.member("martlet")
+        usual, for_lost = commands(old.status()["header"]["member_id"], new, old.endpoint)
+        for command, urls in ((usual, old.peer_url), (for_lost, f"{new.peer_url},{other.peer_url}")):
+            code, _, error = run(*[urls if word == new.peer_url else word for word in command])
+            assert code == 1 and "Peer URLs already exists" in error and "waiting" not in error and "removed" not in error

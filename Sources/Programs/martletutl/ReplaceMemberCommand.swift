@@ -33,7 +33,8 @@ struct ReplaceMemberCommand: ParsableCommand {
 
     /// Errors that end when the learner has caught up, or that show that an earlier attempt has succeeded.
     private static let repeatable: [EtcdError] = [
-        .learnerNotReady, .memberNotLearner, .memberNotFound, .memberNotEnoughStarted, .notLeader,
+        .learnerNotReady, .memberNotLearner, .memberNotFound, .memberNotEnoughStarted, .notLeader, .memberExist,
+        .peerURLExist,
     ]
 
     func run() throws {
@@ -82,6 +83,10 @@ private struct Replacement {
         if !command.removeFirst, new == nil, old?.name.text == command.name {
             throw CommandFailure(message: "the new member needs another name, unless the old one is removed first")
         }
+        let remaining = members.filter { $0.id != new?.id && !(command.removeFirst && $0.id == oldID) }
+        if remaining.flatMap(\.peerURLs).contains(where: peerURLs.contains) {
+            throw CommandFailure(message: EtcdError.peerURLExist.message)
+        }
         // A voter that has never started would not count for the quorum.
         if let new, !new.isLearner, new.name.isEmpty { throw EtcdError.memberNotEnoughStarted }
         if let old, command.removeFirst || new?.isLearner == false {
@@ -101,14 +106,7 @@ private struct Replacement {
     private mutating func addLearner() throws {
         var request = MemberAddRequest()
         (request.peerURLs, request.isLearner) = (peerURLs, true)
-        do {
-            let _: MemberAddResponse = try call("Cluster/MemberAdd", request)
-        } catch let error as EtcdError
-            where error == .peerURLExist && !members.flatMap(\.peerURLs).contains(where: peerURLs.contains)
-        {
-            // The URLs were free, so an attempt without a response has succeeded.
-            throw EtcdError(.unavailable, error.message)
-        }
+        let _: MemberAddResponse = try call("Cluster/MemberAdd", request)
         ConsoleLog.info("added the new member as a learner")
     }
 
