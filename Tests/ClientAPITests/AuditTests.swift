@@ -164,6 +164,20 @@ import Testing
         }
     }
 
+    @Test(arguments: [EtcdMethod.rangeStream, .observe, .snapshot])
+    func aServerStreamIsRecordedIfItEndsBeforeItsTokenIsKnown(method: EtcdMethod) throws {
+        try TestMember.with(services: records.settings) { member in
+            try member.enableAuthentication()
+            _ = records.take()
+            let call = member.client.startServerStream(
+                method.path, message: [], metadata: [GRPCMetadataEntry("token", "invented.99999999")])
+            member.runUntilIdle()
+            member.client.cancel(call)
+            member.runUntilIdle()
+            #expect(records.take().map { $0.contains(#""code":"canceled""#) } == [true])
+        }
+    }
+
     @Test func requestsAreRejectedWhileTheLogCannotBeWritten() throws {
         try TestMember.with(services: records.settings) { member in
             try member.put("a")

@@ -105,14 +105,20 @@ package final class EtcdServices: CallHandler {
         guard isServed(method, message) else { return fail(call, .notSupportedForLearner) }
         guard countClient(of: call, isStream: false) else { return }
         journal.begin(call, method, message, now: transports[call].arrivalNanoseconds)
-        if let audit {
-            guard audit.acceptsRequests else { return fail(call, AuditTrail.unavailable) }
-            audit.begin(call, method, message)
-        }
+        guard beginRecord(of: call, method, message) else { return }
         guard node.hasLeader || admitWithoutLeader(call, byteCount: message.byteCount) else {
             return fail(call, .noLeader)
         }
         if !isEarly(call, method, message) { execute(method, message, call) }
+    }
+
+    /// Begins the audit record of a call with a single request. If the log accepts none, it rejects the call and
+    /// returns false.
+    private func beginRecord(of call: CallID, _ method: EtcdMethod, _ message: RawSpan) -> Bool {
+        guard let audit else { return true }
+        let isAccepted = audit.acceptsRequests
+        if isAccepted { audit.begin(call, method, message) } else { fail(call, AuditTrail.unavailable) }
+        return isAccepted
     }
 
     /// Counts the memory of a call that arrives while there is no leader, and returns whether the call is served.
@@ -460,6 +466,7 @@ package final class EtcdServices: CallHandler {
             return false
         }
         guard countClient(of: call, isStream: true) else { return false }
+        guard method.kind == .bidirectional || beginRecord(of: call, method, message) else { return false }
         guard node.hasLeader || admitWithoutLeader(call, byteCount: message.byteCount) else {
             fail(call, .noLeader)
             return false

@@ -61,8 +61,10 @@ final class AuditTrail {
     ///
     /// - Parameter error: The reason for the end of the stream, if the request ended it.
     func streamReceived(_ call: CallID, _ method: EtcdMethod, _ message: RawSpan, _ error: EtcdError?) {
-        // The node checks the permission later.
-        if method.kind == .serverStream, error == nil { return begin(call, method, message) }
+        guard method.kind == .bidirectional else {
+            if error == nil { largeMessageAccepted(call, method, message) }
+            return
+        }
         var error = error
         if method == .watch, mayDecode(message, method, from: responder.sender(of: call)) {
             guard case .create(let create)? = (try? decoder.decode(WatchRequest.self, message))?.requestUnion else {
