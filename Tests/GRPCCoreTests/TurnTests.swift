@@ -274,6 +274,31 @@ import Testing
         }
     }
 
+    /// The budget has room for 64 connections without streams.
+    @Test func theOldestIdleConnectionsAreClosedIfTheyUseMostOfTheMemory() throws {
+        var settings = GRPCServerSettings()
+        settings.maxRequestByteCount = 2 << 20
+        try withServer(settings: settings) { server, _ in
+            let busy = open(server, streamCount: 10)
+            let idle = (0..<100).map { _ in open(server, streamCount: 0) }
+            #expect(idle[0].readToEnd()?.contains("too_much_memory") == true)
+            #expect(wait(server) { $0.lastConnectionNumber > 100 && $0.connections.count < 64 })
+            #expect(busy.readToEnd(timeoutMilliseconds: 1) == nil && idle[99].readToEnd(timeoutMilliseconds: 1) == nil)
+        }
+    }
+
+    @Test func theTablesOfEndedStreamsStillCount() throws {
+        try withServer { server, _ in
+            let connection = open(server, streamCount: 500)
+            try #require(wait(server) { $0.requestByteCount > 500 * 10_000 })
+            for stream in stride(from: 1, to: 1000, by: 2) as StrideTo<UInt32> {
+                connection.write(Frames.frame(type: 3, flags: 0, stream: stream, [0, 0, 0, 8]))
+            }
+            #expect(wait(server) { (90_000..<200_000).contains($0.requestByteCount) })
+            withExtendedLifetime(connection) {}
+        }
+    }
+
     @Test func unfinishedHeaderBlocksShareALimit() throws {
         var settings = GRPCServerSettings()
         (settings.http2.maxPartialBlockByteCount, settings.http2.maxPlainHeaderByteCount) = (80_000, 10_000)

@@ -62,6 +62,8 @@ package final class HTTP2Filter {
     /// Memory in bytes that a stream needs in a backend and in the filter, measured with gRPC 1.51.
     static var backendStreamByteCount: Int { 10 << 10 }
     static var deferredStreamByteCount: Int { 200 }
+    /// Memory in bytes that the tables of the filter and of the core can keep for a stream after its end.
+    private static var endedStreamByteCount: Int { 128 }
 
     let context: FilterContext
     /// Whether requests other than gRPC calls are served.
@@ -76,6 +78,8 @@ package final class HTTP2Filter {
     var streams: [UInt32: Stream] = [:]
     var deferredCalls: [UInt32: DeferredCall] = [:]
     var streamByteCount = 0
+    /// The highest number of streams that were open when one ended.
+    private var peakStreamCount = 0
     /// The highest stream that the client has opened, and the highest one before the final GOAWAY frame.
     var lastStream: UInt32 = 0
     var lastAcceptedStream: UInt32 = 0
@@ -129,6 +133,9 @@ package final class HTTP2Filter {
     /// Estimated memory in bytes of the connection's streams, in the filter and in the backends, without their
     /// messages.
     package var usedByteCount: Int { streamByteCount + (partialBlock?.bytes.count ?? 0) + heldByteCount }
+
+    /// Estimated memory in bytes that remains from ended streams until the connection is closed.
+    package var keptByteCount: Int { peakStreamCount * Self.endedStreamByteCount }
 
     /// Length in bytes of the output that waits for the client's flow-control window.
     package var heldByteCount: Int { (grpcLink?.heldByteCount ?? 0) + (httpLink?.heldByteCount ?? 0) }
@@ -238,6 +245,7 @@ package final class HTTP2Filter {
     func remove(_ id: UInt32) -> Stream? {
         guard let stream = streams.removeValue(forKey: id) else { return nil }
         streamByteCount -= stream.byteCount
+        peakStreamCount = max(peakStreamCount, streams.count + 1)
         if stream.isSilent { context.silentCallCount -= 1 }
         if let backendStream = stream.backendStream {
             link(stream.backend)?.clientStreams[backendStream] = nil

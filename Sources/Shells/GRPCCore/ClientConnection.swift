@@ -25,6 +25,8 @@ final class ClientConnection {
 
     /// Time in nanoseconds for which a closing connection waits for its client, as in grpc-go.
     private static let lingerNanoseconds: UInt64 = 1_000_000_000
+    /// Memory in bytes of a connection without streams: 18 KiB with gRPC 1.51, and its TLS session and header tables.
+    private static let baseByteCount = 32 << 10
 
     let number: UInt64
     let socket: Connection
@@ -70,12 +72,16 @@ final class ClientConnection {
         deliver()
     }
 
-    /// Estimated memory in bytes of the connection's requests and of its unsent output; 0 once they are being released.
+    /// Estimated memory in bytes of the connection, with its requests and its unsent output; 0 once they are being
+    /// released.
     var usedByteCount: Int {
         guard !filter.isClosed else { return 0 }
-        return filter.usedByteCount + input.count + (endpoint?.inputByteCount ?? 0) + socket.unsentByteCount
-            + (pipe?.unsentByteCount ?? 0)
+        return Self.baseByteCount + filter.keptByteCount + filter.usedByteCount + input.count
+            + (endpoint?.inputByteCount ?? 0) + socket.unsentByteCount + (pipe?.unsentByteCount ?? 0)
     }
+
+    /// Whether the connection has no streams.
+    var isIdle: Bool { filter.usedByteCount == 0 }
 
     /// Estimated memory in bytes of the streams that a closed connection has yet to reset.
     var closedByteCount: Int { filter.isClosed && hasStreamsToReset ? filter.usedByteCount : 0 }

@@ -174,8 +174,7 @@ extension GRPCServer {
         while closedConnections.first?.countedClosedByteCount == 0 { closedConnections.removeFirst() }
     }
 
-    /// Closes connections until their requests fit into the budget again: the largest ones of the network that uses the
-    /// most.
+    /// Closes connections of the network that uses the most memory, until all fit into the budget again.
     ///
     /// It frees a sixteenth more than necessary, so that the search is rare.
     private func limitMemory() {
@@ -188,12 +187,21 @@ extension GRPCServer {
         }
         let target = settings.maxRequestByteCount - settings.maxRequestByteCount / 16
         for network in networks.values.sorted(by: { $0.byteCount > $1.byteCount }) {
-            for connection in network.connections.sorted(by: { $0.countedByteCount > $1.countedByteCount }) {
+            for connection in Self.evictionOrder(of: network.connections, byteCount: network.byteCount) {
                 guard requestByteCount > target else { return }
                 settings.reportEviction(connection.socket.origin.address, connection.countedByteCount)
                 connection.evict()
             }
         }
+    }
+
+    /// Returns a network's connections, the largest first. If idle ones use most of its memory, these come first, by
+    /// age, so that a client that leaks connections does not interrupt the watches of others.
+    private static func evictionOrder(of connections: [ClientConnection], byteCount: Int) -> [ClientConnection] {
+        let open = connections.filter { $0.countedByteCount > 0 }.sorted { $0.countedByteCount > $1.countedByteCount }
+        let idle = open.filter(\.isIdle)
+        guard idle.reduce(0, { $0 + $1.countedByteCount }) > byteCount / 2 else { return open }
+        return idle.sorted { $0.number < $1.number } + open.filter { !$0.isIdle }
     }
 }
 

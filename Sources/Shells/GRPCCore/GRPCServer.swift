@@ -195,8 +195,8 @@ package final class GRPCServer: CallTransport {
 package struct GRPCServerSettings: Sendable {
     /// The limits of each connection.
     package var http2 = FilterSettings()
-    /// Maximum memory in bytes of all connections for their streams, unread messages and unsent frames. Above it, the
-    /// largest connections are closed. etcd has no such limit.
+    /// Maximum memory in bytes of all connections, with their streams, unread messages and unsent frames. Above it,
+    /// connections are closed. etcd has no such limit.
     package var maxRequestByteCount = 1 << 30
     /// Receives the address of a connection that is closed for this reason, and its memory in bytes.
     package var reportEviction: @Sendable (_ address: String, _ byteCount: Int) -> Void = { _, _ in }

@@ -104,7 +104,7 @@ public struct ServerConfiguration: Sendable {
         if frontEndCount > 1 { settings.maxEventCount = 64 }
         settings.reportEviction = { [logger] address, byteCount in
             logger.warnInBackground(
-                "closed a client connection because requests use too much memory",
+                "closed a client connection because clients use too much memory",
                 metadata: ["remote-addr": "\(address)", "bytes": .stringConvertible(byteCount)])
         }
         return settings
