@@ -106,9 +106,19 @@ import X509
         }
         try port.accept(port.connect(tls))
         try stalled[0].waitForEnd()
-        // A complete handshake no longer counts.
+        // A connection that a server has taken no longer counts.
         try port.accept(port.connect(tls))
         #expect(!stalled[1].hasEnded)
+    }
+
+    @Test func aCompleteHandshakeCountsUntilTheFirstBytesArrive() throws {
+        var settings = TestPort.patientSettings
+        settings.maxHandshakeCount = 2
+        let (port, tls) = (try TestPort(tls: TestTLS(.server), settings: settings), try TestTLS(.client))
+        let silent = try (0..<4).map { _ in try port.connect(tls) }
+        try silent[0].waitForEnd()
+        try silent[1].waitForEnd()
+        try port.accept(silent[3])
     }
 
     /// Returns the first message of a TLS client.

@@ -5,7 +5,8 @@ internal import Primitives
 package struct AcceptorSettings: Sendable {
     /// Time in nanoseconds in which a client must complete the TLS handshake and send its first bytes.
     package var handshakeTimeoutNanoseconds: UInt64 = 10_000_000_000
-    /// Maximum number of TLS handshakes in progress. `HandshakeBudget` selects the handshakes that end above a limit.
+    /// Maximum number of TLS handshakes in progress, including complete ones whose clients have sent no request.
+    /// `HandshakeBudget` selects the handshakes that end above a limit.
     package var maxHandshakeCount = 4096
     /// Maximum memory of the handshakes in progress, in bytes. An ordinary handshake needs about 80 KiB, but a few
     /// bytes of input can cost hundreds.

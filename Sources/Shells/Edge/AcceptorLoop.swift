@@ -40,6 +40,8 @@ final class AcceptorLoop {
 
     /// The content type of a TLS record with a handshake (RFC 8446, section 5.1).
     private static let handshakeRecord: UInt8 = 0x16
+    /// Memory in bytes of an established TLS session with an incomplete record, measured with OpenSSL 3.0.
+    private static let minSessionByteCount = 36 << 10
     /// Number of connections that a listener accepts per poll.
     private static let acceptBatchCount = 64
     /// Pause in nanoseconds of a listener after the system has run out of descriptors or memory.
@@ -232,11 +234,10 @@ final class AcceptorLoop {
         switch connection.tls?.continueHandshake() {
         case .inProgress?:
             if connection.mayHaveInput { enqueue(arrival) }
-            let byteCount = max(0, connection.tls?.handshakeByteCount ?? 0)
-            handshakes.update(arrival, number: arrival.number, from: arrival.network, byteCount: byteCount)
-            while let excess = handshakes.excess { drop(excess) }
+            countHandshake(of: arrival)
         case .complete(let identity)?:
-            handshakes.remove(number: arrival.number)
+            countHandshake(of: arrival)
+            guard arrival.state != .ended else { return }
             (connection.origin.isSecure, connection.origin.commonName) = (true, identity?.commonName)
             guard let hosts = identity?.hostsToResolve, !hosts.isEmpty, let host = connection.origin.host else {
                 return verified(arrival, rejection: nil)
@@ -251,6 +252,13 @@ final class AcceptorLoop {
         case .failed(.tls(let reason))?: verified(arrival, rejection: reason)
         case .failed?, nil: drop(arrival)
         }
+    }
+
+    /// Records the memory of a TLS session, which counts until a server takes the connection. May drop any connection.
+    private func countHandshake(of arrival: Arrival) {
+        let byteCount = max(arrival.connection.tls?.handshakeByteCount ?? 0, Self.minSessionByteCount)
+        handshakes.update(arrival, number: arrival.number, from: arrival.network, byteCount: byteCount)
+        while let excess = handshakes.excess { drop(excess) }
     }
 
     private func advanceLater(_ arrival: Arrival) { poller.enqueue { [self] in advance(arrival) } }
