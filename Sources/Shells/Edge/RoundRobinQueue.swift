@@ -11,6 +11,9 @@ package struct RoundRobinQueue<Element> {
 
     package var isEmpty: Bool { count == 0 }
 
+    /// Returns whether a network has an element.
+    package func contains(_ network: UInt64) -> Bool { queues[network] != nil }
+
     /// - Parameter network: The client's `ConnectionOrigin.network`.
     package mutating func append(_ element: Element, from network: UInt64) {
         if queues[network] == nil { networks.append(network) }

@@ -219,17 +219,31 @@ package final class GRPCConnectionPort: Sendable {
         func take(_ connection: Connection, speaking: ConnectionProtocol) {
             // On a port without TLS, etcd treats every request with HTTP/2 as a call.
             let arrival = Arrival(connection: connection, httpServer: connection.origin.isSecure ? httpServer : nil)
-            port.waiting.withLock { $0?.append(arrival, from: connection.origin.network) }
-            port.poller.wake()
+            if port.append(arrival) { port.poller.wake() } else { connection.close() }
         }
     }
 
     /// Nil after `close`.
     private let waiting = Mutex<RoundRobinQueue<Arrival>?>(RoundRobinQueue())
     private let poller: Poller
+    private let maxSecureCount: Int
 
-    init(poller: Poller) {
+    /// - Parameter maxSecureCount: The length of the queue from which a connection with TLS is closed, unless it is the
+    ///   only one of its network. Each can hold 36 KiB, and handshakes can be faster than a busy loop.
+    init(poller: Poller, maxSecureCount: Int = 2048) {
         self.poller = poller
+        self.maxSecureCount = maxSecureCount
+    }
+
+    /// Returns false if the connection must be closed.
+    private func append(_ arrival: Arrival) -> Bool {
+        let origin = arrival.connection.origin
+        return waiting.withLock { queue in
+            guard let count = queue?.count else { return false }
+            if origin.isSecure, count >= maxSecureCount, queue?.contains(origin.network) == true { return false }
+            queue?.append(arrival, from: origin.network)
+            return true
+        }
     }
 
     /// Returns the sink for the connections of a port.

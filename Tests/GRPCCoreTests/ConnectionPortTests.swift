@@ -1,0 +1,16 @@
+import Testing
+
+@testable import Edge
+@testable import GRPCCore
+
+@Suite struct ConnectionPortTests {
+    @Test(arguments: [false, true]) func onlyALimitedNumberOfTLSSessionsWaitsForTheLoop(isSecure: Bool) throws {
+        let port = GRPCConnectionPort(poller: try Poller(), maxSecureCount: 2)
+        let connections = try (0..<3).map { _ in try #require(Connection.pair()).0 }
+        for connection in connections {
+            connection.origin.isSecure = isSecure
+            port.sink().take(connection, speaking: .http2)
+        }
+        #expect(connections.map(\.isClosed) == [false, false, isSecure])
+    }
+}
