@@ -94,10 +94,13 @@ def test_an_addition_whose_response_is_lost_is_continued(breaks):
         assert "already exist" in output
 
 
-def test_the_peer_urls_of_another_member_are_rejected_before_any_change():
+def test_unusable_peer_urls_and_names_are_rejected_before_any_change():
     with Cluster(["martlet"] * 2) as cluster:
         old, other, new = cluster.leader(), cluster.followers()[0], cluster.member("martlet")
         usual, for_lost = commands(old.status()["header"]["member_id"], new, old.endpoint)
         for command, urls in ((usual, old.peer_url), (for_lost, f"{new.peer_url},{other.peer_url}")):
             code, _, error = run(*[urls if word == new.peer_url else word for word in command])
             assert code == 1 and "Peer URLs already exists" in error and "waiting" not in error and "removed" not in error
+        for name in (other.name, "", "a,b", "a=b"):
+            code, _, error = run(*[name if word == new.name else word for word in for_lost])
+            assert code != 0 and "name" in error and "waiting" not in error and "removed" not in error

@@ -39,6 +39,10 @@ struct ReplaceMemberCommand: ParsableCommand {
 
     func run() throws {
         guard let oldID = UInt64(id, radix: 16) else { throw ValidationError("\(id) is not a hexadecimal member ID.") }
+        // These characters are the separators of `--initial-cluster`.
+        guard !name.isEmpty, !name.contains(where: ",=".contains) else {
+            throw ValidationError("The name must not be empty, or contain a comma or an equals sign.")
+        }
         guard let duration = GoText.nanoseconds(timeout) else { throw ValidationError("\(timeout) is not a duration.") }
         let deadline = RealClock().monotonicNanoseconds() + UInt64(clamping: duration)
         var replacement = Replacement(
@@ -86,6 +90,9 @@ private struct Replacement {
         let remaining = members.filter { $0.id != new?.id && !(command.removeFirst && $0.id == oldID) }
         if remaining.flatMap(\.peerURLs).contains(where: peerURLs.contains) {
             throw CommandFailure(message: EtcdError.peerURLExist.message)
+        }
+        if remaining.contains(where: { $0.id != oldID && $0.name.text == command.name }) {
+            throw CommandFailure(message: "another member has the name \(command.name)")
         }
         // A voter that has never started would not count for the quorum.
         if let new, !new.isLearner, new.name.isEmpty { throw EtcdError.memberNotEnoughStarted }
