@@ -11,7 +11,8 @@ import Testing
     }
 
     @Test func threadsAndWaitersAreSharedAndLimited() {
-        let (lookups, log) = (SharedLookups<Int, Int>(maxKeyCount: 2, maxWaiterCount: 3), Log())
+        let lookups = SharedLookups<Int, Int>(maxThreadCount: 2, maxWaiterCount: 3, patienceNanoseconds: .max)
+        let log = Log()
         for key in [1, 1, 1, 1, 2, 3] {
             lookups.run(key) {
                 log.startCount.add(1, ordering: .relaxed)
@@ -26,5 +27,22 @@ import Testing
         for _ in 0..<30_000 where log.results.withLock({ $0.count }) < 6 { Pause.sleep(nanoseconds: 1_000_000) }
         let startCount = log.startCount.load(ordering: .relaxed)
         #expect(log.results.withLock { $0.compactMap(\.self).sorted() } == [1, 1, 1, 2] && startCount == 2)
+    }
+
+    @Test func aFurtherThreadCompletesAnOverdueLookup() {
+        let lookups = SharedLookups<Int, Int>(maxThreadCount: 2, maxWaiterCount: 1, patienceNanoseconds: 1_000_000)
+        let log = Log()
+        defer { log.isReleased.store(true, ordering: .relaxed) }
+        for attempt in [1, 2] {
+            lookups.run(0) {
+                while attempt == 1, !log.isReleased.load(ordering: .relaxed) { Pause.sleep(nanoseconds: 1_000_000) }
+                return attempt
+            } completion: { value in
+                log.results.withLock { $0.append(value) }
+            }
+            Pause.sleep(nanoseconds: 2_000_000)
+        }
+        for _ in 0..<30_000 where log.results.withLock({ $0.count }) < 2 { Pause.sleep(nanoseconds: 1_000_000) }
+        #expect(log.results.withLock { $0 } == [2, 2])
     }
 }

@@ -192,7 +192,7 @@ package enum NameResolver {
 extension NameResolver {
     /// The names come from the configuration and from the members of the cluster.
     private static let lookups = SharedLookups<String, Result<[String], Failure>>(
-        maxKeyCount: 256, maxWaiterCount: .max)
+        maxThreadCount: 256, maxWaiterCount: .max)
 
     /// Looks up the addresses of a host on its own thread, so that a name without a response delays no other name.
     ///
@@ -233,43 +233,73 @@ package final class PatientResolver {
 
 /// Runs blocking lookups, each key on its own thread, so that a lookup without a response delays no other key. Callers
 /// with the same key share the lookup in progress.
+///
+/// The C library has no timeout for queries over TCP. A caller therefore starts a further thread for an overdue lookup,
+/// and the first result counts. The patience doubles each time, because a blocked thread cannot be stopped.
 package final class SharedLookups<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Receives the result on any thread; nil if there are too many lookups, or the system has no thread for another
     /// one.
     package typealias Completion = @Sendable (Value?) -> Void
 
     private enum Admission {
-        case first, joined, rejected
+        case starts, joined, rejected
     }
 
-    private let waiters = Mutex<[Key: [Completion]]>([:])
-    private let maxKeyCount: Int
+    private struct Lookup {
+        var waiters: [Completion] = []
+        /// The start of the latest thread, and the time after which another one may start, in nanoseconds.
+        var start: UInt64
+        var patienceNanoseconds: UInt64
+    }
+
+    private struct State {
+        var lookups: [Key: Lookup] = [:]
+        var threadCount = 0
+    }
+
+    private let state = Mutex(State())
+    private let maxThreadCount: Int
     private let maxWaiterCount: Int
+    private let patienceNanoseconds: UInt64
 
     /// - Parameters:
-    ///   - maxKeyCount: Maximum number of lookups in progress, and thus of threads.
-    ///   - maxWaiterCount: Maximum number of callers that share one lookup.
-    package init(maxKeyCount: Int, maxWaiterCount: Int) {
-        self.maxKeyCount = maxKeyCount
+    ///   - maxWaiterCount: Maximum number of callers that share one lookup, except for those that start a thread.
+    ///   - patienceNanoseconds: Time after which a lookup is overdue for the first time.
+    package init(maxThreadCount: Int, maxWaiterCount: Int, patienceNanoseconds: UInt64 = 5_000_000_000) {
+        self.maxThreadCount = maxThreadCount
         self.maxWaiterCount = maxWaiterCount
+        self.patienceNanoseconds = patienceNanoseconds
     }
 
-    /// Starts a lookup, unless one for the same key is in progress.
+    /// Starts a lookup, unless one for the same key is in progress and not overdue.
     package func run(_ key: Key, lookup: @escaping @Sendable () -> Value, completion: @escaping Completion) {
-        let admission = waiters.withLock { waiters -> Admission in
-            let count = waiters[key]?.count ?? 0
-            guard count == 0 ? waiters.count < maxKeyCount : count < maxWaiterCount else { return .rejected }
-            waiters[key, default: []].append(completion)
-            return count == 0 ? .first : .joined
-        }
-        switch admission {
-        case .first: if createThread(name: "lookup", { self.complete(key, lookup()) }) != 0 { complete(key, nil) }
+        switch state.withLock({ admit(key, completion, &$0) }) {
+        case .starts: if createThread(name: "lookup", { self.complete(key, lookup()) }) != 0 { complete(key, nil) }
         case .joined: break
         case .rejected: completion(nil)
         }
     }
 
+    private func admit(_ key: Key, _ completion: @escaping Completion, _ state: inout State) -> Admission {
+        let now = RealClock().monotonicNanoseconds()
+        let earlier = state.lookups[key].map { (start: $0.start, patience: $0.patienceNanoseconds) }
+        guard state.threadCount < maxThreadCount, earlier.map({ now - $0.start >= $0.patience }) != false else {
+            guard let count = state.lookups[key]?.waiters.count, count < maxWaiterCount else { return .rejected }
+            state.lookups[key]?.waiters.append(completion)
+            return .joined
+        }
+        state.threadCount += 1
+        state.lookups[key] = Lookup(
+            waiters: (state.lookups[key]?.waiters ?? []) + [completion], start: now,
+            patienceNanoseconds: earlier.map { 2 * $0.patience } ?? patienceNanoseconds)
+        return .starts
+    }
+
     private func complete(_ key: Key, _ value: Value?) {
-        for waiter in waiters.withLock({ $0.removeValue(forKey: key) }) ?? [] { waiter(value) }
+        let lookup = state.withLock { state in
+            state.threadCount -= 1
+            return state.lookups.removeValue(forKey: key)
+        }
+        for waiter in lookup?.waiters ?? [] { waiter(value) }
     }
 }

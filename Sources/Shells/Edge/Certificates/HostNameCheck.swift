@@ -12,7 +12,7 @@ package enum HostNameCheck {
 
     /// Each lookup needs a thread, so their number is limited. All connections with which a peer forwards requests can
     /// wait for one.
-    private static let lookups = SharedLookups<Claim, String?>(maxKeyCount: 64, maxWaiterCount: 1024)
+    private static let lookups = SharedLookups<Claim, String?>(maxThreadCount: 64, maxWaiterCount: 1024)
 
     /// Checks a client on another thread.
     ///
