@@ -218,8 +218,8 @@ import Testing
 
     // MARK: Memory
 
-    private func open(_ server: TestServer, streamCount: UInt32) -> RawConnection {
-        let connection = RawConnection(port: server.port)
+    private func open(_ server: TestServer, streamCount: UInt32, source: UInt32 = 0x7f00_0001) -> RawConnection {
+        let connection = RawConnection(port: server.port, source: source)
         let streams = (0..<streamCount).map { Frames.headers(path: TestMethod.echo.path, stream: 2 * $0 + 1) }
         connection.write(Frames.preface + Frames.settings + Bytes(streams.joined()))
         return connection
@@ -275,15 +275,18 @@ import Testing
     }
 
     /// The budget has room for 64 connections without streams.
-    @Test func theOldestIdleConnectionsAreClosedIfTheyUseMostOfTheMemory() throws {
+    @Test(arguments: [1, 50] as [UInt32])
+    func idleConnectionsAreClosedFirstIfTheyUseHalfOfTheMemory(networkCount: UInt32) throws {
         var settings = GRPCServerSettings()
         settings.maxRequestByteCount = 2 << 20
         try withServer(settings: settings) { server, _ in
             let busy = open(server, streamCount: 10)
-            let idle = (0..<100).map { _ in open(server, streamCount: 0) }
-            #expect(idle[0].readToEnd()?.contains("too_much_memory") == true)
+            let idle = (0..<100).map { open(server, streamCount: 0, source: 0x7f00_0001 + $0 % networkCount) }
             #expect(wait(server) { $0.lastConnectionNumber > 100 && $0.connections.count < 64 })
-            #expect(busy.readToEnd(timeoutMilliseconds: 1) == nil && idle[99].readToEnd(timeoutMilliseconds: 1) == nil)
+            #expect(busy.readToEnd(timeoutMilliseconds: 1) == nil)
+            guard networkCount == 1 else { return withExtendedLifetime(idle) {} }
+            #expect(idle[0].readToEnd()?.contains("too_much_memory") == true)
+            #expect(idle[99].readToEnd(timeoutMilliseconds: 1) == nil)
         }
     }
 
@@ -294,7 +297,7 @@ import Testing
             for stream in stride(from: 1, to: 1000, by: 2) as StrideTo<UInt32> {
                 connection.write(Frames.frame(type: 3, flags: 0, stream: stream, [0, 0, 0, 8]))
             }
-            #expect(wait(server) { (90_000..<200_000).contains($0.requestByteCount) })
+            #expect(wait(server) { (120_000..<200_000).contains($0.requestByteCount) })
             withExtendedLifetime(connection) {}
         }
     }

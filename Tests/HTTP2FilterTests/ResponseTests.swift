@@ -95,6 +95,16 @@ import Testing
         #expect(harness.takeOutput() == [.data(3, [6], ends: true)] && harness.filter.usedByteCount == 0)
     }
 
+    @Test func theQueueOfHeldFramesCountsAfterTheyAreSent() {
+        let harness = Harness()
+        harness.connect(.grpc, stream: 1, ends: true)
+        harness.connect(.http, stream: 3, ends: true)
+        harness.forward(from: .http, .headers(1, status), .data(1, Bytes(repeating: 0, count: 65_535)))
+        for _ in 0..<1000 { harness.forward(from: .grpc, .data(1, [1])) }
+        harness.send(.windowUpdate(0, 1000))
+        #expect(harness.filter.heldByteCount == 0 && harness.filter.keptByteCount >= 1000 * 32)
+    }
+
     @Test(arguments: [false, true]) func drainCompletesTheAcceptedStreams(confirms: Bool) throws {
         let harness = Harness { $0.maxSilentCallCount = 0 }
         harness.filter.beginDrain(now: 0)

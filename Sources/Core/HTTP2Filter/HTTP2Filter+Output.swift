@@ -117,6 +117,7 @@ extension HTTP2Filter {
         } else if header.stream == 0 || link.clientStreams[header.stream] != nil {
             link.heldByteCount += MemoryLayout<BackendLink.HeldFrame>.size + payload.count
             link.held.append(BackendLink.HeldFrame(header: header, payload: unsafe Bytes(copying: payload.bytes)))
+            peakHeldCount = max(peakHeldCount, link.held.count)
             releaseHeldFrames(of: link)
         }
     }

@@ -64,6 +64,8 @@ package final class HTTP2Filter {
     static var deferredStreamByteCount: Int { 200 }
     /// Memory in bytes that the tables of the filter and of the core can keep for a stream after its end.
     private static var endedStreamByteCount: Int { 128 }
+    /// Memory in bytes that the core's output buffers can keep for each response to one batch of input.
+    private static var sentResponseByteCount: Int { 512 }
 
     let context: FilterContext
     /// Whether requests other than gRPC calls are served.
@@ -80,6 +82,8 @@ package final class HTTP2Filter {
     var streamByteCount = 0
     /// The highest number of streams that were open when one ended.
     private var peakStreamCount = 0
+    /// The highest number of frames that a link has held.
+    var peakHeldCount = 0
     /// The highest stream that the client has opened, and the highest one before the final GOAWAY frame.
     var lastStream: UInt32 = 0
     var lastAcceptedStream: UInt32 = 0
@@ -135,7 +139,11 @@ package final class HTTP2Filter {
     package var usedByteCount: Int { streamByteCount + (partialBlock?.bytes.count ?? 0) + heldByteCount }
 
     /// Estimated memory in bytes that remains from ended streams until the connection is closed.
-    package var keptByteCount: Int { peakStreamCount * Self.endedStreamByteCount }
+    package var keptByteCount: Int {
+        peakStreamCount * Self.endedStreamByteCount
+            + min(peakStreamCount, context.settings.batchStreamCount) * Self.sentResponseByteCount
+            + peakHeldCount * 2 * MemoryLayout<BackendLink.HeldFrame>.stride
+    }
 
     /// Length in bytes of the output that waits for the client's flow-control window.
     package var heldByteCount: Int { (grpcLink?.heldByteCount ?? 0) + (httpLink?.heldByteCount ?? 0) }

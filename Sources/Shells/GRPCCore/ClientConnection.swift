@@ -25,8 +25,6 @@ final class ClientConnection {
 
     /// Time in nanoseconds for which a closing connection waits for its client, as in grpc-go.
     private static let lingerNanoseconds: UInt64 = 1_000_000_000
-    /// Memory in bytes of a connection without streams: 18 KiB with gRPC 1.51, and its TLS session and header tables.
-    private static let baseByteCount = 32 << 10
 
     let number: UInt64
     let socket: Connection
@@ -76,9 +74,13 @@ final class ClientConnection {
     /// released.
     var usedByteCount: Int {
         guard !filter.isClosed else { return 0 }
-        return Self.baseByteCount + filter.keptByteCount + filter.usedByteCount + input.count
+        return baseByteCount + filter.keptByteCount + filter.usedByteCount + input.count
             + (endpoint?.inputByteCount ?? 0) + socket.unsentByteCount + (pipe?.unsentByteCount ?? 0)
     }
+
+    /// Memory in bytes of a new connection with gRPC 1.51. A hostile client can reach about twice as much with its
+    /// header tables and an incomplete TLS record.
+    private var baseByteCount: Int { socket.origin.isSecure ? 48 << 10 : 32 << 10 }
 
     /// Whether the connection has no streams.
     var isIdle: Bool { filter.usedByteCount == 0 }

@@ -174,34 +174,37 @@ extension GRPCServer {
         while closedConnections.first?.countedClosedByteCount == 0 { closedConnections.removeFirst() }
     }
 
-    /// Closes connections of the network that uses the most memory, until all fit into the budget again.
+    /// Closes the largest connections until all fit into the budget again. If idle ones use half of it, the oldest of
+    /// those are closed first, so that leaked connections interrupt no watch.
+    private func limitMemory() {
+        // The core may have released input since the last count.
+        for connection in connections.values { count(connection) }
+        let idle = connections.values.filter(\.isIdle)
+        if idle.reduce(0, { $0 + $1.countedByteCount }) > settings.maxRequestByteCount / 2 {
+            evict(idle) { $0.number < $1.number }
+        }
+        evict(connections.values) { $0.countedByteCount > $1.countedByteCount }
+    }
+
+    /// Closes candidates in an order, beginning with the network whose candidates use the most memory.
     ///
     /// It frees a sixteenth more than necessary, so that the search is rare.
-    private func limitMemory() {
+    private func evict(
+        _ candidates: some Sequence<ClientConnection>, by precedes: (ClientConnection, ClientConnection) -> Bool
+    ) {
         var networks: [UInt64: (byteCount: Int, connections: [ClientConnection])] = [:]
-        for connection in connections.values {
-            // The core may have released input since the last count.
-            count(connection)
+        for connection in candidates where connection.countedByteCount > 0 {
             networks[connection.socket.origin.network, default: (0, [])].byteCount += connection.countedByteCount
             networks[connection.socket.origin.network]?.connections.append(connection)
         }
         let target = settings.maxRequestByteCount - settings.maxRequestByteCount / 16
         for network in networks.values.sorted(by: { $0.byteCount > $1.byteCount }) {
-            for connection in Self.evictionOrder(of: network.connections, byteCount: network.byteCount) {
+            for connection in network.connections.sorted(by: precedes) {
                 guard requestByteCount > target else { return }
                 settings.reportEviction(connection.socket.origin.address, connection.countedByteCount)
                 connection.evict()
             }
         }
-    }
-
-    /// Returns a network's connections, the largest first. If idle ones use most of its memory, these come first, by
-    /// age, so that a client that leaks connections does not interrupt the watches of others.
-    private static func evictionOrder(of connections: [ClientConnection], byteCount: Int) -> [ClientConnection] {
-        let open = connections.filter { $0.countedByteCount > 0 }.sorted { $0.countedByteCount > $1.countedByteCount }
-        let idle = open.filter(\.isIdle)
-        guard idle.reduce(0, { $0 + $1.countedByteCount }) > byteCount / 2 else { return open }
-        return idle.sorted { $0.number < $1.number } + open.filter { !$0.isIdle }
     }
 }
 
