@@ -94,6 +94,15 @@ def test_an_addition_whose_response_is_lost_is_continued(breaks):
         assert "already exist" in output
 
 
+def test_a_refused_removal_transfers_the_leadership_only_once():
+    """A leader drops proposals while it waits for a successor that is not running."""
+    with Cluster(["martlet"] * 3) as cluster:
+        old, new = cluster.leader(), cluster.member("martlet")
+        min(cluster.followers(), key=lambda member: member.status()["header"]["member_id"]).kill()
+        code, _, _ = run(*commands(old.status()["header"]["member_id"], new, old.endpoint)[1], "--timeout", "12s")
+        assert code == 1 and old.metric('grpc_server_started_total{grpc_method="MoveLeader"') == 1
+
+
 def test_unusable_peer_urls_and_names_are_rejected_before_any_change():
     with Cluster(["martlet"] * 2) as cluster:
         old, other, new = cluster.leader(), cluster.followers()[0], cluster.member("martlet")

@@ -71,6 +71,7 @@ private struct Replacement {
     let peerURLs: [Bytes]
     var members: [Member] = []
     var hasPrintedSettings = false
+    var hasTriedTransfer = false
     /// URLs that have not responded in time. Later calls try them last.
     var silentURLs: Set<String> = []
 
@@ -148,11 +149,14 @@ private struct Replacement {
         guard let successor = members.first(where: { $0.id != oldID && !$0.isLearner }) else {
             throw CommandFailure(message: "the only voting member cannot be removed first")
         }
-        // Saves an election if the old member is the leader. Otherwise it rejects the request.
-        var transfer = MoveLeaderRequest()
-        transfer.targetID = successor.id
-        let _: MoveLeaderResponse? = try? command.client.call(
-            "/etcdserverpb.Maintenance/MoveLeader", transfer, at: old.clientURLs.map(\.text))
+        // Saves an election if the old member is the leader. Otherwise it rejects the request. A leader drops proposals
+        // while it waits for a lost successor, so there is only one attempt.
+        if !exchange(&hasTriedTransfer, with: true) {
+            var transfer = MoveLeaderRequest()
+            transfer.targetID = successor.id
+            let _: MoveLeaderResponse? = try? command.client.call(
+                "/etcdserverpb.Maintenance/MoveLeader", transfer, at: old.clientURLs.map(\.text))
+        }
         var request = MemberRemoveRequest()
         request.id = oldID
         let _: MemberRemoveResponse = try call("Cluster/MemberRemove", request)
