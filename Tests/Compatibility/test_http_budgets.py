@@ -357,6 +357,23 @@ def test_connections_that_do_not_read() -> None:
         check("a probe replaces a connection that does not read", not problem, problem)
 
 
+def test_unread_acknowledgements() -> None:
+    """Each acknowledgement has 9 bytes, but needs a buffer of its own."""
+    with PlainServer() as server, contextlib.ExitStack() as stack:
+        before = server.memory("RssAnon")
+        for _ in range(20):
+            connection = stack.enter_context(socket.socket())
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 1400)
+            connection.connect(("127.0.0.1", int(server.ports["metrics"].split(":")[1])))
+            connection.settimeout(0.4)
+            with contextlib.suppress(OSError):
+                connection.sendall(PREFACE + frame(SETTINGS, 0, 0) * 190_000)
+        time.sleep(1)
+        megabytes = (server.memory("RssAnon") - before) >> 20
+        check("20 connections need at most 8 MB", megabytes <= 8, f"{megabytes} MB")
+
+
 def test_reset_streams_of_clients_that_do_not_read() -> None:
     """Each response has a long header field, which libnghttp2 keeps until the socket accepts output."""
     path = b"//" + b"[" * 680

@@ -15,6 +15,9 @@ final class ConnectionChannel: BaseChannel, @unchecked Sendable {
     /// Maximum size in bytes of the output that the connection receives at once.
     private static let chunkByteCount = 256 << 10
 
+    /// Memory in bytes that a waiting write needs in addition to its content.
+    private static let writeOverheadByteCount = 150
+
     private let connection: Connection
     private let poller: Poller
     private let allowsHalfClosure: Bool
@@ -51,7 +54,9 @@ final class ConnectionChannel: BaseChannel, @unchecked Sendable {
         }
     }
 
-    override var unsentByteCount: Int { queuedByteCount + connection.unsentByteCount }
+    override var unsentByteCount: Int {
+        queuedByteCount + writes.count * Self.writeOverheadByteCount + connection.unsentByteCount
+    }
 
     override var hasHungUp: Bool { connection.hasHungUp }
 
