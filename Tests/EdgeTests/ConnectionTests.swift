@@ -46,6 +46,13 @@ import X509
         try client.poller.run { client.connection.hasHungUp }
     }
 
+    @Test func theBufferShrinksWithTheUnsentOutput() throws {
+        let (client, server) = try connect(.plain)
+        server.connection.write(pattern(count: 32 << 20))
+        try client.poller.run { server.connection.unsentByteCount < 14 << 20 }
+        #expect(server.connection.socket.unsent.capacity < 17 << 20 && server.connection.unsentByteCount > 0)
+    }
+
     /// There are more parts than one system call takes. Some are empty, and some are longer than a record.
     @Test(arguments: Security.allCases)
     func manyPartsArriveInOrder(security: Security) throws {

@@ -11,7 +11,7 @@ final class Socket {
     private(set) var hasHungUp = false
     private var acceptsOutput = true
     /// Output that the system has not accepted, from `unsentStart` on.
-    private var unsent: Bytes = []
+    private(set) var unsent: Bytes = []
     private var unsentStart = 0
     /// The error of a write. Later output is dropped.
     private(set) var writeFailure: NetworkError?
@@ -90,7 +90,8 @@ final class Socket {
             unsent.removeAll(keepingCapacity: unsent.capacity <= Self.keptByteCount)
             unsentStart = 0
         } else if unsentStart > unsentByteCount {
-            unsent.removeFirst(exchange(&unsentStart, with: 0))
+            // A new buffer, because no budget counts the capacity of the old one.
+            unsent = Bytes(unsent[exchange(&unsentStart, with: 0)...])
         }
     }
 
