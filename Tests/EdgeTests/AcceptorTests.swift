@@ -1,3 +1,4 @@
+import COpenSSL
 import HTTP2Filter
 import Primitives
 import RawSockets
@@ -183,6 +184,14 @@ import X509
         let port = try TestPort(tls: TestTLS(.server, authorities: TestIdentity.b))
         let tls = try TestTLS(.client, identity: TestIdentity.b) { $0.protocols.acceptsTLS13 = usesTLS13 }
         #expect(try port.accept(port.connect(tls)).connection.origin.commonName == Bytes(text: "b"))
+    }
+
+    @Test func unusedCertificatesAreCountedAndNotKeptInParsedForm() throws {
+        let port = try TestPort(tls: TestTLS(.server, authorities: TestIdentity.b))
+        let padding = String(repeating: "\n" + TestTLS.withoutKeys(TestIdentity.a), count: 50)
+        let server = try port.accept(port.connect(TestTLS(.client, identity: TestIdentity.b + padding)))
+        let chain = SSL_get_peer_cert_chain(try #require(server.connection.tls).ssl)
+        #expect(OPENSSL_sk_num(chain) == 0 && server.connection.chainByteCount > 50 * 350)
     }
 
     @Test(arguments: [(true, "bad certificate"), (false, "certificate required")])

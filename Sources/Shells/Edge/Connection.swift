@@ -61,6 +61,9 @@ package final class Connection: @unchecked Sendable {
         return ends.count == 2 ? (ends[0], ends[1]) : nil
     }
 
+    /// Length in bytes of the other side's certificates, which stay in memory with the connection.
+    package var chainByteCount: Int { tls?.chainByteCount ?? 0 }
+
     // MARK: Events
 
     /// Calls `observer` in a poll whenever the connection may have input or accept output. It is also called once at

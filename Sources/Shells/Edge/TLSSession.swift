@@ -47,6 +47,8 @@ final class TLSSession {
     private(set) var writeFailure: NetworkError?
     /// Memory in bytes that the steps of the handshake have added.
     private(set) var handshakeByteCount = 0
+    /// Length in bytes of the other side's verified certificates, which the context keeps until the end.
+    private(set) var chainByteCount = 0
 
     init(_ context: TLSContext, socket: Socket, party: CertificatePolicy.Party) {
         self.context = context
@@ -118,6 +120,11 @@ final class TLSSession {
             return .failed(.tls("\(rejection)"))
         }
         context.remember(socket.descriptor, credentials, version: version.number)
+        chainByteCount = credentials.chain.reduce(0) { $0 + $1.count }
+        // OpenSSL's parsed copies are not needed, and can be twelve times as large.
+        while let parsed = unsafe OPENSSL_sk_pop(SSL_get_peer_cert_chain(ssl)) {
+            unsafe X509_free(OpaquePointer(parsed))
+        }
         return .complete(identity)
     }
 

@@ -80,7 +80,7 @@ final class ClientConnection {
 
     /// Memory in bytes of a new connection with gRPC 1.51. A hostile client can reach about twice as much with its
     /// header tables and an incomplete TLS record.
-    private var baseByteCount: Int { socket.origin.isSecure ? 48 << 10 : 32 << 10 }
+    private var baseByteCount: Int { socket.origin.isSecure ? (48 << 10) + socket.chainByteCount : 32 << 10 }
 
     /// Whether the connection has no streams.
     var isIdle: Bool { filter.usedByteCount == 0 }
