@@ -105,7 +105,6 @@ import Testing
         let list = try #require(RevocationList(file: file))
         #expect(RevocationList(file: PEM.encode(file, label: "X509 CRL")) == list)
         let empty = sequence(sequence(encode(1), root.algorithm, root.subject, time), root.algorithm, [3, 1, 0])
-        #expect(RevocationList(file: empty + file) == list && RevocationList(file: empty + file.dropLast()) == nil)
         let both = [empty, file].flatMap { PEM.encode($0, label: "X509 CRL") }
         #expect(RevocationList(file: both) == list && RevocationList(file: both.dropLast(40)) == nil)
         #expect(RevocationList(file: both.prefix(40) + Bytes(text: "!") + both.dropFirst(40)) == nil)

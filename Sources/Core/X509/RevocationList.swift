@@ -12,7 +12,7 @@ package struct RevocationList: Equatable, Sendable {
     /// Creates an empty list.
     package init() {}
 
-    /// Parses one or more lists of version 1 or 2, in DER or PEM; nil if a list is malformed.
+    /// Parses a list of version 1 or 2 in DER, or the lists of several authorities in PEM; nil if a list is malformed.
     package init?(file: Bytes) {
         let isDER = file.first == DERTag.sequence.rawValue
         let lists = isDER ? [file] : PEM.blocks(in: file).filter { $0.label == "X509 CRL" }.map(\.contents)
@@ -20,18 +20,16 @@ package struct RevocationList: Equatable, Sendable {
         let isComplete = isDER || lists.count == file.ranges(of: Self.marker).count && !PEM.isTruncated(file)
         guard !lists.isEmpty, isComplete else { return nil }
         for list in lists {
-            var reader = DERReader(list[...])
-            repeat {
-                guard let entries = Self.entries(&reader) else { return nil }
-                serials.formUnion(entries)
-            } while reader.isAt(.sequence)
+            guard let entries = Self.entries(of: list) else { return nil }
+            serials.formUnion(entries)
         }
     }
 
     /// Returns true if the list has the serial number of a certificate.
     func contains(_ certificate: Certificate) -> Bool { serials.contains(certificate.serial) }
 
-    private static func entries(_ reader: inout DERReader) -> [ByteSlice]? {
+    private static func entries(of list: Bytes) -> [ByteSlice]? {
+        var reader = DERReader(list[...])
         guard var outer = reader.nested(), var fields = outer.nested(), !fields.isAt(.integer) || fields.integer() == 1,
             let algorithm = fields.contents(.sequence), outer.contents(.sequence) == algorithm, outer.bits() != nil,
             DistinguishedName(&fields) != nil, CalendarTime.read(&fields) != nil
