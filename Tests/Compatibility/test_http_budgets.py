@@ -338,15 +338,21 @@ def test_unfinished_header_blocks() -> None:
         check("900 header blocks with 1,920 fields need at most 100 MB", megabytes <= 100 and not problem, f"{megabytes} MB {problem}")
 
 
+def slow_reader(server: PlainServer, buffer_size: int, segment_size: int) -> socket.socket:
+    """Returns a connection to the metrics port with a small receive buffer."""
+    connection = socket.socket()
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, buffer_size)
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, segment_size)
+    connection.connect(("127.0.0.1", int(server.ports["metrics"].split(":")[1])))
+    return connection
+
+
 def test_connections_that_do_not_read() -> None:
     """The responses to PING fill each socket, so that the server cannot send the reset of the last stream."""
     block = headers({":method": "GET", ":scheme": "http", ":path": "/livez"})
     with PlainServer(WITH_FEW_DESCRIPTORS) as server, contextlib.ExitStack() as stack:
         for _ in range(FEW_DESCRIPTORS // 8):
-            connection = stack.enter_context(socket.socket())
-            connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 2048)
-            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 256)
-            connection.connect(("127.0.0.1", int(server.ports["metrics"].split(":")[1])))
+            connection = stack.enter_context(slow_reader(server, buffer_size=2048, segment_size=256))
             connection.settimeout(0.05)
             with contextlib.suppress(OSError):
                 connection.sendall(OPENINGS["gRPC"] + frame(HEADERS, END_HEADERS, 1, block))
@@ -362,10 +368,7 @@ def test_unread_acknowledgements() -> None:
     with PlainServer() as server, contextlib.ExitStack() as stack:
         before = server.memory("RssAnon")
         for _ in range(20):
-            connection = stack.enter_context(socket.socket())
-            connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 1400)
-            connection.connect(("127.0.0.1", int(server.ports["metrics"].split(":")[1])))
+            connection = stack.enter_context(slow_reader(server, buffer_size=4096, segment_size=1400))
             connection.settimeout(0.4)
             with contextlib.suppress(OSError):
                 connection.sendall(PREFACE + frame(SETTINGS, 0, 0) * 190_000)
@@ -383,10 +386,7 @@ def test_reset_streams_of_clients_that_do_not_read() -> None:
         for number in range(1, 1980, 2))
     with PlainServer() as server, contextlib.ExitStack() as stack:
         for _ in range(60):
-            connection = stack.enter_context(socket.socket())
-            connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1024)
-            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 1400)
-            connection.connect(("127.0.0.1", int(server.ports["metrics"].split(":")[1])))
+            connection = stack.enter_context(slow_reader(server, buffer_size=1024, segment_size=1400))
             connection.sendall(opening)
         previous = -1.0
         while (seconds := server.cpu_seconds()) > previous + 0.02:  # until the server is idle
