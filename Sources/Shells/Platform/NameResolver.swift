@@ -263,7 +263,7 @@ package final class SharedLookups<Key: Hashable & Sendable, Value: Sendable>: Se
     private let patienceNanoseconds: UInt64
 
     /// - Parameters:
-    ///   - maxWaiterCount: Maximum number of callers that share one lookup, except for those that start a thread.
+    ///   - maxWaiterCount: Maximum number of callers per lookup. A caller that starts a thread is always accepted.
     ///   - patienceNanoseconds: Time after which a lookup is overdue for the first time.
     package init(maxThreadCount: Int, maxWaiterCount: Int, patienceNanoseconds: UInt64 = 5_000_000_000) {
         self.maxThreadCount = maxThreadCount
