@@ -11,6 +11,7 @@ BENCH = os.path.join(ROOT, ".build", "release", "martlet-bench")
 SERVERS = {"etcd 3.5.1": ETCD, "martlet": SERVER}
 CLUSTERS = {"etcd 3.5.1": "etcd", "martlet": "martlet"}
 TIMES = Settings(heartbeat=100, election=1000)  # etcd's defaults
+MANY = ["--connections", "2", "--clients", "100"]  # with two connections, the load generator uses one core, which leaves one for the server
 
 
 def bench(servers, arguments):

@@ -3,9 +3,9 @@ internal import Glibc
 internal import Platform
 internal import Primitives
 
-/// Resource usage of a process, from `/proc`.
+/// Resource usage of a process.
 package struct ProcessUsage: Sendable {
-    /// CPU time of all threads, in nanoseconds. Linux reports it in steps of 10 ms.
+    /// CPU time of all threads, in nanoseconds.
     package let cpuNanoseconds: UInt64
     /// Anonymous memory of the process, in bytes.
     package let anonymousByteCount: UInt64
@@ -16,18 +16,16 @@ package struct ProcessUsage: Sendable {
 
     /// Reads the resource usage of a process. Returns nil if the process does not exist.
     package init?(process: Int32) {
-        guard let status = Self.read("/proc/\(process)/status"), let stat = Self.read("/proc/\(process)/stat") else {
-            return nil
-        }
+        // `/proc` has the CPU time only in steps of 10 ms.
+        var clock = clockid_t()
+        var time = timespec()
+        guard let status = Self.read("/proc/\(process)/status"), unsafe clock_getcpuclockid(process, &clock) == 0,
+            unsafe clock_gettime(clock, &time) == 0
+        else { return nil }
+        cpuNanoseconds = UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
         anonymousByteCount = Self.kibibytes("RssAnon:", in: status)
         fileByteCount = Self.kibibytes("RssFile:", in: status) + Self.kibibytes("RssShmem:", in: status)
         peakByteCount = Self.kibibytes("VmHWM:", in: status)
-        // The process name may contain any characters; it ends at the last parenthesis. Fields 14 and 15 are user and
-        // system time.
-        guard let nameEnd = stat.lastIndex(of: ")") else { return nil }
-        let fields = stat[nameEnd...].split(separator: " ")
-        guard fields.count > 13, let user = UInt64(fields[12]), let system = UInt64(fields[13]) else { return nil }
-        cpuNanoseconds = (user + system) * 1_000_000_000 / UInt64(max(1, sysconf(Int32(_SC_CLK_TCK))))
     }
 
     /// Reads the total resource usage of several processes. Returns nil if the list is empty or one of the processes
