@@ -1,7 +1,7 @@
 """The CPU time of the network edge, relative to the newest etcd and to an earlier build of Martlet.
 
-The speed of a shared machine changes within seconds. All servers therefore stay running and take turns in short runs, and a result is the median of
-the ratios within the rounds."""
+The speed of a shared machine changes within seconds. The servers therefore take turns in short runs, and a result is the median of the ratios
+of neighboring runs. Each round starts new processes, because two processes of one program can differ by 5 %."""
 import contextlib
 import statistics
 import tempfile
@@ -24,11 +24,11 @@ CALLS = {
 }
 CONNECTIONS = ["connect", "--connections", "8", "--clients", "8"]
 CONNECTION_GOAL = 0.8  # relative to etcd
-RUN_SECONDS = 1
+RUN_SECONDS = 0.5
 
 
-def cpu_times(programs, arguments, algorithm, round_count):
-    """Returns each program's CPU times per operation in microseconds, one per round. `algorithm` is that of the certificates, or None without TLS."""
+def cpu_times(programs, arguments, algorithm, run_count):
+    """Returns each program's CPU times per operation in microseconds, one per run. `algorithm` is that of the certificates, or None without TLS."""
     with contextlib.ExitStack() as stack:
         flags, clients = [], None
         if algorithm:
@@ -39,11 +39,11 @@ def cpu_times(programs, arguments, algorithm, round_count):
             arguments = [*arguments, "--cacert", authority.certificate, "--cert", certificate, "--key", key]
         servers = [(name, stack.enter_context(Server(program, flags, credentials=clients))) for name, program in programs.items()]
         times = {name: [] for name in programs}
-        for _ in range(1 + round_count):
+        for _ in range(1 + run_count):
             for name, server in servers:
                 times[name].append(bench([server], [*arguments, "--duration", str(RUN_SECONDS)])["serverMicrosecondsEach"])
             servers.append(servers.pop(0))
-        return {name: found[1:] for name, found in times.items()}  # the first round warms up
+        return {name: found[1:] for name, found in times.items()}  # the first run warms up
 
 
 def measure_edge(options):
@@ -54,11 +54,12 @@ def measure_edge(options):
     loads = [(call + suffix, arguments, algorithm, "the baseline", goal)
              for suffix, algorithm in (("", None), (", TLS", "ec")) for call, (arguments, goal) in CALLS.items()]
     loads += [(f"new TLS connection, {name}", CONNECTIONS, algorithm, etcd, CONNECTION_GOAL) for name, algorithm in (("ECDSA", "ec"), ("RSA", "rsa:2048"))]
-    round_count = max(2, round(options.rounds * options.seconds / RUN_SECONDS))
+    run_count = max(2, round(options.seconds / RUN_SECONDS))
     for load, arguments, algorithm, reference, goal in loads:
         if options.match not in load:
             continue
-        times = cpu_times({"martlet": SERVER, **others}, arguments, algorithm, round_count)
+        rounds = [cpu_times({"martlet": SERVER, **others}, arguments, algorithm, run_count) for _ in range(options.rounds)]
+        times = {name: [time for found in rounds for time in found[name]] for name in rounds[0]}
         quartiles = {name: statistics.quantiles(ours / theirs for ours, theirs in zip(times["martlet"], times[name])) for name in others}
         table.row(load, f"{statistics.median(times['martlet']):.1f}", *("**{1:.2f}** ({0:.2f} to {2:.2f})".format(*found) for found in quartiles.values()))
         if reference in others:
