@@ -54,7 +54,7 @@ func tests() -> [Target] {
         tests(of: "Environment"),
         tests(of: "HTTPMessages"),
         tests(of: "EtcdMessages", use: "Environment GoldenData"),
-        tests(of: "HTTP2Filter", use: "AllocationCounting"),
+        tests(of: "HTTP2Filter", use: "Environment AllocationCounting"),
         tests(of: "X509"),
         tests(of: "Store", use: "SimulatedPlatform Platform GoldenData"),
         tests(of: "RaftStorage", use: "SimulatedPlatform GoldenData"),

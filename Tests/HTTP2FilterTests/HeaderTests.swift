@@ -34,6 +34,26 @@ import Testing
         #expect(try decodeBlocks(harness.takeInput(.grpc)) == expected)
     }
 
+    /// The timeouts fill the core's table several times.
+    @Test func repeatedTimeoutNeedsOneByte() throws {
+        let harness = Harness()
+        let references: Bytes = [0x83, 0x86, 0xc0, 0xbf, 0xbe]
+        var ids = stride(from: UInt32(1), to: 9999, by: 2).makeIterator()
+        var expected: [[String]] = []
+        for seconds in 1...200 {
+            let fields: Fields = [
+                (":path", "/a/b"), ("content-type", "application/grpc"), ("grpc-timeout", "\(seconds)S"),
+            ]
+            for encoded in [[0x83, 0x86] + block(fields, isIndexed: true), references, references, references] {
+                harness.send(block: encoded, stream: ids.next() ?? 0)
+                expected.append(Self.required + ["grpc-timeout: \(seconds)S"])
+            }
+        }
+        let frames = harness.takeInput(.grpc)
+        #expect(try decodeBlocks(frames) == expected)
+        #expect(frames.last?.payload.count == Self.required.count + 1)
+    }
+
     @Test func plainRequestKeepsAllFields() throws {
         let harness = Harness()
         let fields = plainRequest([("content-type", "application/json"), ("a", "1"), ("a", "")])

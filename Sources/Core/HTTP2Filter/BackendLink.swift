@@ -22,7 +22,7 @@ final class BackendLink {
 
     let backend: Backend
     /// The client's identifiers of the open streams, by those of the backend.
-    var clientStreams: [UInt32: UInt32] = [:]
+    var clientStreams = StreamTable<UInt32>()
     private var nextStream: UInt32 = 1
     /// Number of bytes that the filter may send to the backend, and that the backend may send to the filter.
     var inputWindow = HTTP2.defaultWindowByteCount
@@ -51,7 +51,7 @@ final class BackendLink {
     /// the client's identifier would be out of order.
     func open(clientStream: UInt32) -> UInt32 {
         defer { nextStream += 2 }
-        clientStreams[nextStream] = clientStream
+        clientStreams.append(clientStream, id: nextStream)
         return nextStream
     }
 }

@@ -31,7 +31,9 @@ struct CallEncoder {
 
     /// Appends a block that refers to the core's dynamic table, and must therefore be the next such block that the core
     /// receives.
-    mutating func encode(_ head: RequestHead, into block: inout Bytes) {
+    ///
+    /// - Parameter repeatsTimeout: True if the client has indexed its timeout. Most clients send a new value each time.
+    mutating func encode(_ head: RequestHead, repeatsTimeout: Bool, into block: inout Bytes) {
         if isFull {
             block.appendTableSize(0)
             block.appendTableSize(HeaderDecoder.tableByteCount)
@@ -48,7 +50,7 @@ struct CallEncoder {
         }
         appendIndexed(.path, of: head, to: &block)
         Self.forEachName(of: head) { name in
-            if name == .timeout {
+            if name == .timeout, !repeatsTimeout {
                 Self.appendLiteral(name, of: head, to: &block)
             } else {
                 appendIndexed(name, of: head, to: &block)

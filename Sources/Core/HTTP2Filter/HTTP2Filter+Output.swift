@@ -188,9 +188,9 @@ extension HTTP2Filter {
             return
         }
         if header.kind == .windowUpdate {
-            guard let index = streams.index(forKey: id) else { unreachable("a backend's stream is open") }
-            streams.values[index].windowIncrease += Int(payload.uint32(at: 0))
-            return updateWindow(of: &streams.values[index], id)
+            guard let index = streams.index(of: id) else { unreachable("a backend's stream is open") }
+            streams[at: index].windowIncrease += Int(payload.uint32(at: 0))
+            return updateWindow(of: &streams[at: index], id)
         }
         context.clientOutput.append(FrameHeader(header.kind, stream: id, length: payload.count))
         context.clientOutput.append(payload)
@@ -215,8 +215,8 @@ extension HTTP2Filter {
     private static let responseHead: Bytes = [0x88, 0x0f, 0x10, 0x10] + Bytes(text: "application/grpc")
 
     private func beginsResponse(_ id: UInt32) -> Bool {
-        guard let index = streams.index(forKey: id) else { unreachable("a backend's stream is open") }
-        return !exchange(&streams.values[index].hasResponseHead, with: true)
+        guard let index = streams.index(of: id) else { unreachable("a backend's stream is open") }
+        return !exchange(&streams[at: index].hasResponseHead, with: true)
     }
 
     /// Returns whether the core has written the status itself, as it does when it cancels a call.

@@ -98,7 +98,7 @@ extension HTTP2Filter {
         var stream = makeStream(.http, fieldByteCount: context.head.storedByteCount, endsStream: endsStream)
         let block = context.head.plainBlock
         start(&stream, id, block: block.span, endsStream: endsStream)
-        streams[id] = stream
+        streams.append(stream, id: id)
     }
 
     private func defersCall(endsStream: Bool) -> Bool {
@@ -113,15 +113,15 @@ extension HTTP2Filter {
                 return context.clientOutput.appendReset(stream: id, .refusedStream)
             }
             deferredCalls[id] = DeferredCall(block: CallEncoder.independentBlock(head))
-            streams[id] = makeStream(
+            let stream = makeStream(
                 .grpc, fieldByteCount: head.storedByteCount, permitsCompression: head.permitsCompression,
                 endsStream: false)
-            return
+            return streams.append(stream, id: id)
         }
         var block = exchange(&context.block, with: [])
         block.removeAll(keepingCapacity: true)
         let version = encoder.version
-        encoder.encode(head, into: &block)
+        encoder.encode(head, repeatsTimeout: key != nil, into: &block)
         let call = RepeatedCalls.Call(
             block: block, fieldByteCount: head.storedByteCount, permitsCompression: head.permitsCompression)
         open(call, id, endsStream: endsStream)
@@ -140,7 +140,7 @@ extension HTTP2Filter {
         stream.isSilent = !endsStream
         if stream.isSilent { context.silentCallCount += 1 }
         start(&stream, id, block: call.block.span, endsStream: endsStream)
-        streams[id] = stream
+        streams.append(stream, id: id)
     }
 
     private func makeStream(
@@ -168,21 +168,21 @@ extension HTTP2Filter {
     /// Forwards the content of a DATA frame. Returns false if the frame must wait.
     func receiveData(_ header: FrameHeader, _ content: Span<UInt8>) -> Bool {
         let endsStream = header.flags.contains(.endStream)
-        if let index = streams.index(forKey: header.stream), !content.isEmpty || endsStream {
-            if streams.values[index].isEndedByClient {
+        if let index = streams.index(of: header.stream), !content.isEmpty || endsStream {
+            if streams[at: index].isEndedByClient {
                 reset(header.stream, .streamClosed)
-            } else if streams.values[index].isInputClosed {
-                streams.values[index].isEndedByClient = endsStream
-            } else if content.count > streams.values[index].inputWindow {
+            } else if streams[at: index].isInputClosed {
+                streams[at: index].isEndedByClient = endsStream
+            } else if content.count > streams[at: index].inputWindow {
                 // The core would drop the frame without returning it to the window of the connection.
                 reset(header.stream, .flowControlError)
             } else {
-                let window = link(streams.values[index].backend)?.inputWindow ?? HTTP2.defaultWindowByteCount
+                let window = link(streams[at: index].backend)?.inputWindow ?? HTTP2.defaultWindowByteCount
                 guard content.isEmpty || content.count + MessageFraming.maxGrowthByteCount <= window else {
                     return false
                 }
-                forward(content, of: &streams.values[index], header.stream, endsStream: endsStream)
-                if endsStream, streams.values[index].framing.isInFirstMessage {
+                forward(content, of: &streams[at: index], header.stream, endsStream: endsStream)
+                if endsStream, streams[at: index].framing.isInFirstMessage {
                     // The core has not responded yet, and would report that the call has no message.
                     cancel(header.stream, .cancel)
                     respond(to: header.stream, CallRejection.truncated.block, isRequestEnded: true)

@@ -77,7 +77,7 @@ package final class HTTP2Filter {
     var repeatedCalls = RepeatedCalls()
 
     /// The open streams, by the client's identifiers.
-    var streams: [UInt32: Stream] = [:]
+    var streams = StreamTable<Stream>()
     var deferredCalls: [UInt32: DeferredCall] = [:]
     var streamByteCount = 0
     /// The highest number of streams that were open when one ended.
@@ -224,7 +224,7 @@ package final class HTTP2Filter {
     /// The core would end all streams of a connection at once, which takes seconds for 100,000 streams.
     package func resetStreams() -> Bool {
         assertAlways(isClosed, "only the streams of a closed connection are reset")
-        var remaining = streamsToReset.take() ?? streams.keys.sorted()
+        var remaining = streamsToReset.take() ?? streams.all.map(\.id)
         batch.streamCount = context.settings.batchStreamCount
         while batch.streamCount > 0, let id = remaining.popLast() { cancel(id, .cancel) }
         streamsToReset = remaining
@@ -251,31 +251,24 @@ package final class HTTP2Filter {
     /// Forgets a stream. Later frames of the stream are dropped in both directions.
     @discardableResult
     func remove(_ id: UInt32) -> Stream? {
-        guard let stream = streams.removeValue(forKey: id) else { return nil }
+        guard let stream = streams.remove(id) else { return nil }
         streamByteCount -= stream.byteCount
         peakStreamCount = max(peakStreamCount, streams.count + 1)
         if stream.isSilent { context.silentCallCount -= 1 }
         if let backendStream = stream.backendStream {
-            link(stream.backend)?.clientStreams[backendStream] = nil
+            link(stream.backend)?.clientStreams.remove(backendStream)
         } else {
             deferredCalls[id] = nil
         }
-        if streams.capacity > Self.keptCapacity, streams.count < streams.capacity / 8 { shrinkTables() }
+        // `usedByteCount` does not include the memory of ended streams.
+        if deferredCalls.capacity > Self.keptCapacity, deferredCalls.count < deferredCalls.capacity / 8 {
+            deferredCalls = Dictionary(uniqueKeysWithValues: deferredCalls.sorted { $0.key < $1.key })
+        }
         return stream
     }
 
-    /// Number of streams for which the tables always keep their memory.
+    /// Number of deferred calls for which their table always keeps its memory.
     private static var keptCapacity: Int { 512 }
-
-    /// Frees the memory of ended streams, which `usedByteCount` does not include.
-    private func shrinkTables() {
-        func shrink<Value>(_ table: inout [UInt32: Value]) {
-            table = Dictionary(uniqueKeysWithValues: table.map { ($0, $1) })
-        }
-        shrink(&streams)
-        shrink(&deferredCalls)
-        forEachLink { shrink(&$0.clientStreams) }
-    }
 
     // MARK: Backends
 
@@ -309,7 +302,7 @@ package final class HTTP2Filter {
     /// Handles the end of the connection to a backend. The next request for the backend needs a new connection.
     package func backendClosed(_ backend: Backend) {
         guard let link = link(backend) else { return }
-        for id in link.clientStreams.values.sorted() {
+        for id in link.clientStreams.all.map(\.value).sorted() {
             remove(id)
             if !isClosed { context.clientOutput.appendReset(stream: id, .internalError) }
         }
