@@ -34,6 +34,23 @@ def tls13_hello(further: Dict[int, bytes]) -> bytes:
     return handshake_records(1, b"\3\3" + bytes(33) + vector(b"\x13\1") + b"\1\0" + vector(block))
 
 
+@pytest.mark.parametrize(("curve", "group", "width"), [("prime256v1", 23, 32), ("secp384r1", 24, 48), ("secp521r1", 25, 66)])
+def test_key_shares_must_be_on_their_curve(curve: str, group: int, width: int, tmp_path: Path) -> None:
+    """The checks of RFC 8446, 4.2.8.2, which must remain although the member omits OpenSSL's check of the subgroup."""
+    openssl("ecparam", "-genkey", "-name", curve, "-out", "share.key", cwd=tmp_path)
+    openssl("pkey", "-in", "share.key", "-pubout", "-outform", "DER", "-out", "share.der", cwd=tmp_path)
+    valid, number = (tmp_path / "share.der").read_bytes()[-1 - 2 * width:], group.to_bytes(2, "big")
+    points = {"a valid point": valid, "a point beside the curve": valid[:-1] + bytes([valid[-1] ^ 1]), "the point at infinity": b"\0",
+              "the origin": b"\4" + bytes(2 * width), "coordinates outside the field": b"\4" + b"\xff" * 2 * width}
+    with SecureServer(Certificates(str(tmp_path))) as server:
+        for name, point in points.items():
+            with socket.create_connection(server.endpoint.split(":"), PATIENCE) as connection:
+                connection.sendall(tls13_hello({10: vector(number), 51: vector(number + vector(point))}))
+                expected, kind = ("a ServerHello", b"\x16") if point == valid else ("an alert", b"\x15")
+                response = connection.recv(7)
+                check(f"{name} receives {expected}", response.startswith(kind), response)
+
+
 def test_client_that_lists_only_ecdsa_certificates(tmp_path: Path) -> None:
     """Java sends signature_algorithms_cert, and can be restricted to the algorithm of its authority."""
     with SecureServer(Certificates(str(tmp_path))) as server, socket.create_connection(server.endpoint.split(":"), PATIENCE) as connection:

@@ -15,6 +15,7 @@ bool martlet_openssl_has_balance(void) { return has_balance; }
 long martlet_openssl_balance(void) { return balance; }
 
 static void release(void *memory, const char *file, int line) {
+    if (!memory) return;
     balance -= (long)malloc_usable_size(memory);
     free(memory);
 }
@@ -30,7 +31,11 @@ static void *reallocate(void *memory, size_t count, const char *file, int line) 
     return result;
 }
 
-static void *allocate(size_t count, const char *file, int line) { return reallocate(NULL, count, file, line); }
+static void *allocate(size_t count, const char *file, int line) {
+    void *memory = count == 0 ? NULL : malloc(count);
+    balance += (long)malloc_usable_size(memory);
+    return memory;
+}
 
 // These settings have an effect only before any other use of the library. By default, OpenSSL frees its state when the process exits,
 // although other threads can still use it. It would also read the host's openssl.cnf, which can remove algorithms that etcd uses.
@@ -44,28 +49,66 @@ __attribute__((constructor)) static void configure_openssl(void) {
 // The default provider, in a context of its own.
 static OSSL_PROVIDER *complete;
 
-// OpenSSL 3.0 copies the list of all algorithms for each certificate that it parses, and most of them are ciphers.
-static const char *const cipher_names[] = {
-    "AES-128-GCM", "AES-256-GCM", "ChaCha20-Poly1305", "AES-128-CBC", "AES-256-CBC"};
-enum { cipher_count = sizeof(cipher_names) / sizeof(*cipher_names) };
-static OSSL_ALGORITHM ciphers[cipher_count + 1];
+// The algorithms that TLS needs, by their first names. OpenSSL 3.0 visits all algorithms and their names for each certificate that it
+// parses. Other operations have few algorithms.
+enum { max_selected_count = 8 };
+static struct selection {
+    int operation;
+    const char *names[max_selected_count];
+    OSSL_ALGORITHM algorithms[max_selected_count + 1];
+} selections[] = {
+    {OSSL_OP_DECODER},
+    {OSSL_OP_CIPHER, {"AES-128-GCM", "AES-256-GCM", "ChaCha20-Poly1305", "AES-128-CBC", "AES-256-CBC"}},
+    {OSSL_OP_DIGEST, {"MD5", "MD5-SHA1", "SHA1", "SHA2-224", "SHA2-256", "SHA2-384", "SHA2-512"}},
+    // Without "RSA-PSS", libssl disables the signatures that TLS 1.3 needs for ordinary RSA keys.
+    {OSSL_OP_KEYMGMT, {"RSA", "RSA-PSS", "EC", "X25519", "ED25519", "HMAC"}},
+    {OSSL_OP_KDF, {"TLS1-PRF", "TLS13-KDF", "HKDF"}},
+    {OSSL_OP_MAC, {"HMAC"}},
+};
+enum { selection_count = sizeof(selections) / sizeof(*selections) };
 
-static void select_ciphers(void) {
+static bool has_name(const OSSL_ALGORITHM *algorithm, const char *name) {
+    size_t length = strcspn(algorithm->algorithm_names, ":");
+    return strlen(name) == length && memcmp(name, algorithm->algorithm_names, length) == 0;
+}
+
+// OpenSSL 3.0 multiplies each key share by the order of its curve, which doubles the cost of the key exchange. The curves of TLS have no
+// subgroups, so it is sufficient that the point is on the curve (RFC 8446, 4.2.8.2). This is OpenSSL's "quick" check.
+static OSSL_FUNC_keymgmt_validate_fn *validate_point;
+
+static int validate_point_quickly(const void *key, int parts, int kind) { return validate_point(key, parts, OSSL_KEYMGMT_VALIDATE_QUICK_CHECK); }
+
+static void skip_subgroup_check(OSSL_ALGORITHM *algorithm) {
+    static OSSL_DISPATCH functions[64];
+    for (size_t index = 0; algorithm->implementation[index].function_id != 0; index++) {
+        if (index + 1 == sizeof(functions) / sizeof(*functions)) return;
+        functions[index] = algorithm->implementation[index];
+        if (functions[index].function_id != OSSL_FUNC_KEYMGMT_VALIDATE) continue;
+        validate_point = OSSL_FUNC_keymgmt_validate(&functions[index]);
+        functions[index].function = (void (*)(void))validate_point_quickly;
+    }
+    algorithm->implementation = functions;
+}
+
+static void select_algorithms(struct selection *selection) {
     int is_uncacheable, count = 0;
-    const OSSL_ALGORITHM *cipher = OSSL_PROVIDER_query_operation(complete, OSSL_OP_CIPHER, &is_uncacheable);
-    for (; cipher && cipher->algorithm_names; cipher++) {
-        size_t length = strcspn(cipher->algorithm_names, ":");
-        for (int index = 0; index < cipher_count && count < cipher_count; index++) {
-            const char *name = cipher_names[index];
-            if (strlen(name) == length && memcmp(name, cipher->algorithm_names, length) == 0) ciphers[count++] = *cipher;
-        }
+    const OSSL_ALGORITHM *all = OSSL_PROVIDER_query_operation(complete, selection->operation, &is_uncacheable);
+    for (int index = 0; all && index < max_selected_count && selection->names[index]; index++) {
+        const OSSL_ALGORITHM *algorithm = all;
+        while (algorithm->algorithm_names && !has_name(algorithm, selection->names[index])) algorithm++;
+        if (!algorithm->algorithm_names) continue;
+        OSSL_ALGORITHM *selected = &selection->algorithms[count++];
+        *selected = *algorithm;
+        if (selection->operation == OSSL_OP_KEYMGMT && has_name(selected, "EC")) skip_subgroup_check(selected);
     }
 }
 
 static const OSSL_ALGORITHM *query_operation(void *context, int operation, int *is_uncacheable) {
     *is_uncacheable = 0;
-    if (operation == OSSL_OP_DECODER) return NULL;
-    return operation == OSSL_OP_CIPHER ? ciphers : OSSL_PROVIDER_query_operation(complete, operation, is_uncacheable);
+    for (int index = 0; index < selection_count; index++) {
+        if (selections[index].operation == operation) return selections[index].algorithms;
+    }
+    return OSSL_PROVIDER_query_operation(complete, operation, is_uncacheable);
 }
 
 static int get_capabilities(void *context, const char *name, OSSL_CALLBACK *callback, void *argument) {
@@ -79,7 +122,7 @@ static int start_provider(
         {OSSL_FUNC_PROVIDER_GET_CAPABILITIES, (void (*)(void))get_capabilities},
         {0, NULL},
     };
-    select_ciphers();
+    for (int index = 0; index < selection_count; index++) select_algorithms(&selections[index]);
     *functions = own;
     *context = OSSL_PROVIDER_get0_provider_ctx(complete);
     return 1;
