@@ -96,11 +96,19 @@ package final class Connection: @unchecked Sendable {
     package func read(into buffer: UnsafeMutableBufferPointer<UInt8>) -> Input {
         guard !isClosed else { return .end }
         let target = UnsafeMutableRawBufferPointer(buffer)
-        guard !prefix.isEmpty else { return unsafe tls?.read(into: target) ?? socket.read(into: target) }
+        guard !prefix.isEmpty else { return unsafe readAfterPrefix(into: target) }
         let count = min(prefix.count, target.count)
         unsafe target.copyBytes(from: prefix[..<count])
         prefix = Bytes(prefix[count...])
-        return .bytes(count)
+        // The next read reports an end of the input again.
+        guard count < target.count,
+            case .bytes(let further) = unsafe readAfterPrefix(into: .init(rebasing: target[count...]))
+        else { return .bytes(count) }
+        return .bytes(count + further)
+    }
+
+    private func readAfterPrefix(into target: UnsafeMutableRawBufferPointer) -> Input {
+        unsafe tls?.read(into: target) ?? socket.read(into: target)
     }
 
     // MARK: Output

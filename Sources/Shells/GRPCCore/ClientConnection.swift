@@ -57,6 +57,8 @@ final class ClientConnection {
     /// An incomplete frame from the pipe.
     private var pipeInput: Bytes = []
     private var hasStreamsToReset = true
+    /// The server's first frames, which share a write with the output of the first turn; nil after that.
+    private var preface: Bytes?
 
     /// - Parameter httpServer: Takes the requests that are not gRPC calls; nil rejects them.
     init(_ socket: Connection, number: UInt64, httpServer: (any ConnectionSink)?, of server: GRPCServer) {
@@ -67,7 +69,9 @@ final class ClientConnection {
         context = server.filterContext
         filter = HTTP2Filter(context, servesHTTP: httpServer != nil, now: server.now)
         if !socket.attach(to: server.poller, { [self] in server.schedule(self) }) { abort() }
-        deliver()
+        preface = context.clientOutput.map(\.self)
+        context.clientOutput.removeAll(keepingCapacity: true)
+        updateTimer()
     }
 
     /// Estimated memory in bytes of the connection, with its requests and its unsent output; 0 once they are being
@@ -91,7 +95,13 @@ final class ClientConnection {
     /// Whether the connection needs another turn without a further event.
     var hasWork: Bool {
         if filter.isClosed { return hasStreamsToReset || socket.mayHaveInput }
-        return acceptsInput && (next == .batch || next == .input && socket.mayHaveInput)
+        let hasInput =
+            switch next {
+            case .input: socket.mayHaveInput
+            case .batch: true
+            case .backend: false
+            }
+        return hasInput && acceptsInput
             || socket.unsentByteCount == 0 && filter.canGrantOutput || pipe?.mayHaveInput == true
     }
 
@@ -114,7 +124,7 @@ final class ClientConnection {
         if filter.isClosed {
             if hasStreamsToReset { hasStreamsToReset = !filter.resetStreams() }
             discardInput()
-        } else if acceptsInput, next != .backend || !socket.hasHungUp {
+        } else if acceptsInput, !socket.hasHungUp || next != .backend {
             // A client could otherwise open and reset streams faster than their messages are handled.
             if reads.count <= context.settings.batchStreamCount { receive() }
         } else if socket.hasHungUp {
@@ -127,7 +137,7 @@ final class ClientConnection {
     private func receive() {
         let buffer = unsafe server.poller.readBuffer
         var count = 0
-        if next == .input {
+        if case .input = next {
             switch unsafe socket.read(into: buffer) {
             case .bytes(let readCount): count = readCount
             case .wouldBlock: return
@@ -154,17 +164,20 @@ final class ClientConnection {
 
     /// Exchanges the pending data with the core, and sends the filter's output to its destinations.
     func deliver() {
+        if let preface = preface.take() { context.clientOutput.insert(contentsOf: preface, at: 0) }
         if endpoint == nil, !context.grpcInput.isEmpty { endpoint = server.openEndpoint(number: number) }
         unsafe endpoint?.takeOutput { slices in
             unsafe forward(from: .grpc) { unsafe Slices.forEachRun(of: slices, $0) }
         }
         endpoint?.put(context.grpcInput, frameCount: exchange(&context.grpcFrameCount, with: 0), server.entry)
-        context.grpcInput.removeAll(keepingCapacity: true)
+        if !context.grpcInput.isEmpty { context.grpcInput.removeAll(keepingCapacity: true) }
         writePipe()
         if endpoint?.hasEnded == true { filter.close(.internalError) }
         if filter.heldByteCount > maxUnsentByteCount { filter.close(.enhanceYourCalm) }
-        socket.write(context.clientOutput)
-        context.clientOutput.removeAll(keepingCapacity: true)
+        if !context.clientOutput.isEmpty {
+            socket.write(context.clientOutput)
+            context.clientOutput.removeAll(keepingCapacity: true)
+        }
         if socket.writeFailure != nil { abort() }
         if filter.isClosed { continueClosing() }
         updateTimer()
@@ -179,7 +192,7 @@ final class ClientConnection {
                 unsafe lent.append((context.clientOutput.count, part.withUnsafeBytes { unsafe $0 }))
             }
         }
-        if next == .backend { next = .batch }
+        if case .backend = next { next = .batch }
         unsafe context.clientOutput.withUnsafeBytes { own in
             guard unsafe !lent.isEmpty else { return unsafe socket.write(own) }
             var parts: [UnsafeRawBufferPointer] = unsafe []
@@ -230,7 +243,7 @@ final class ClientConnection {
         pipe.take()?.close()
         pipeInput = []
         filter.backendClosed(.http)
-        if next == .backend { next = .batch }
+        if case .backend = next { next = .batch }
     }
 
     // MARK: Time

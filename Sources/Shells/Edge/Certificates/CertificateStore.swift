@@ -89,7 +89,7 @@ private struct FileStatus: Equatable {
     /// Returns nil if there is no such file.
     init?(_ path: String) {
         var status = stat()
-        guard unsafe stat(path, &status) == 0 else { return nil }
+        guard !path.isEmpty, unsafe stat(path, &status) == 0 else { return nil }
         device = UInt(status.st_dev)
         inode = UInt(status.st_ino)
         byteCount = Int(status.st_size)
