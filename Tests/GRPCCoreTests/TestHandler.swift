@@ -33,7 +33,7 @@ enum TestMethod: Int, CaseIterable {
     }
 
     static var methods: [GRPCMethod] {
-        allCases.map { GRPCMethod(path: $0.path, kind: $0.kind, outstandingRequests: 16) }
+        allCases.map { GRPCMethod(path: $0.path, kind: $0.kind) }
     }
 }
 

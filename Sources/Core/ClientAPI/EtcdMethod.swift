@@ -83,16 +83,8 @@ package enum EtcdMethod: Int, CaseIterable, Sendable {
     /// True if the method is a stream that does not end by itself.
     package var isEndless: Bool { self == .watch || self == .leaseKeepAlive || self == .observe }
 
-    /// Number of calls that the server requests from the gRPC core in advance. It is higher for frequent methods.
-    private var outstandingRequests: Int {
-        switch self {
-        case .range, .put, .txn: 32
-        default: 2
-        }
-    }
-
     /// The methods to register with the server. Their `MethodIndex` is the raw value.
     package static var registrations: [GRPCMethod] {
-        allCases.map { GRPCMethod(path: $0.path, kind: $0.kind, outstandingRequests: $0.outstandingRequests) }
+        allCases.map { GRPCMethod(path: $0.path, kind: $0.kind) }
     }
 }

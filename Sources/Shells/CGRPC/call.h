@@ -125,7 +125,9 @@ static inline size_t martlet_call_operations(martlet_call *call, uint32_t operat
         batch[count].data.send_status_from_server.status = call->status;
         batch[count].data.send_status_from_server.trailing_metadata = &call->trailer;
         batch[count].data.send_status_from_server.trailing_metadata_count = call->trailer_count;
-        batch[count++].data.send_status_from_server.status_details = &call->status_details;
+        // An empty text would cost a field in each successful response.
+        batch[count++].data.send_status_from_server.status_details =
+            GRPC_SLICE_IS_EMPTY(call->status_details) ? NULL : &call->status_details;
     }
     if (operations & MARTLET_RECEIVE_INITIAL_METADATA) {
         batch[count].op = GRPC_OP_RECV_INITIAL_METADATA;

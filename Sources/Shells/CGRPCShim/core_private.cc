@@ -84,9 +84,13 @@ static const grpc_endpoint::Functions endpoint_functions = {
     [](grpc_endpoint *) { return -1; },
     [](grpc_endpoint *) { return false; }};
 
+const void *martlet_prepare_arguments(const void *arguments) {
+    return new auto(grpc_core::CoreConfiguration::config_.load()->first_member.PreconditionChannelArgs(
+        static_cast<const grpc_channel_args *>(arguments)));
+}
+
 bool martlet_attach_endpoint(void *server, const void *arguments, martlet_endpoint owner, const char *peer) {
-    auto prepared = grpc_core::CoreConfiguration::config_.load()->first_member.PreconditionChannelArgs(
-        static_cast<const grpc_channel_args *>(arguments));
+    const auto &prepared = *static_cast<const grpc_core::ChannelArgs *>(arguments);
     grpc_transport *transport = grpc_create_chttp2_transport(prepared, new grpc_endpoint{&endpoint_functions, owner, peer}, false);
     // If the name contains "http", the core checks and adds the HTTP fields of each call again, for a tenth of a small call's cost.
     static const auto renamed = [copy = *transport->functions]() mutable { return copy.name = "filtered", copy; }();

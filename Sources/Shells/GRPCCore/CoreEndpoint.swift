@@ -35,6 +35,10 @@ final class CoreEndpoint: @unchecked Sendable {
 
     /// Memory in bytes that the core needs to refer to the content of a DATA frame.
     private static let frameByteCount = 64
+    /// The settings of all transports. They are immutable, so threads can share them.
+    nonisolated(unsafe) private static let arguments = unsafe ChannelArguments.server.withArguments {
+        unsafe martlet_prepare_arguments($0)
+    }
 
     private let number: UInt64
     private let events: CoreEvents
@@ -60,7 +64,7 @@ final class CoreEndpoint: @unchecked Sendable {
     }
 
     /// Creates the core's HTTP/2 transport. Only within the core.
-    func attach(to server: OpaquePointer, _ arguments: UnsafePointer<grpc_channel_args>) {
+    func attach(to server: OpaquePointer) {
         let functions = unsafe martlet_endpoint(
             context: Unmanaged.passRetained(self).toOpaque(),
             read: { context, slices, done in
@@ -84,7 +88,7 @@ final class CoreEndpoint: @unchecked Sendable {
                 if let context = unsafe context { unsafe Unmanaged<CoreEndpoint>.fromOpaque(context).release() }
             })
         let isAttached = unsafe martlet_attach_endpoint(
-            UnsafeMutableRawPointer(server), arguments, functions, String(number))
+            UnsafeMutableRawPointer(server), Self.arguments, functions, String(number))
         assertAlways(isAttached, "the core accepts transports until its shutdown")
     }
 

@@ -39,6 +39,7 @@ extension GRPCServer {
         lastConnectionNumber += 1
         let connection = ClientConnection(socket, number: lastConnectionNumber, httpServer: httpServer, of: self)
         connections[connection.number] = connection
+        count(connection)
         schedule(connection)
         return connection
     }
@@ -146,9 +147,7 @@ extension GRPCServer {
 
     func openEndpoint(number: UInt64) -> CoreEndpoint {
         let endpoint = CoreEndpoint(number: number, events: events)
-        unsafe channelArguments.withArguments { arguments in
-            entry.run(announcesCalls: false) { unsafe endpoint.attach(to: server, arguments) }
-        }
+        entry.run(announcesCalls: false) { unsafe endpoint.attach(to: server) }
         return endpoint
     }
 

@@ -16,12 +16,26 @@ extension GRPCServer {
         open(slot: slot)
         let call = callID(ofSlot: slot)
         guard registration != CallSlot.unregistered else { return rejectUnknownMethod(slot: slot) }
-        if registered[registration].kind != .unary { owedCompletionCount += Self.completionsPerStream }
-        if registered[registration].kind == .bidirectional {
-            opened(slot: slot, call, registered[registration], handler)
-        } else {
-            requested(slot: slot, call, registered[registration], handler)
+        let method = registered[registration]
+        switch method.kind {
+        case .unary:
+            requested(slot: slot, call, method, handler)
+            guard openSlot(call) != nil else { return }
+            waitingCalls.append(WaitingCall(call: call, watchAt: now &+ settings.cancellationWatchDelayNanoseconds))
+        case .serverStream:
+            beginStream(slot: slot)
+            requested(slot: slot, call, method, handler)
+        case .bidirectional:
+            beginStream(slot: slot)
+            opened(slot: slot, call, method, handler)
         }
+    }
+
+    private func beginStream(slot: Int) {
+        owedCompletionCount += Self.completionsPerStream
+        // Otherwise the core keeps a stream that was reset until all its messages are read, outside every budget.
+        watchClose(slot: slot)
+        watchDeadline(slot: slot)
     }
 
     /// Marks the call of a slot as arrived, and requests the next call of its method.
@@ -38,9 +52,6 @@ extension GRPCServer {
         // The stream's messages wait for the turns of this connection.
         _ = connection(ofSlot: slot)
         countStart(slot: slot)
-        // Otherwise the core keeps a stream that was reset until all its messages are read, outside every budget.
-        watchClose(slot: slot)
-        watchDeadline(slot: slot)
         handler.streamOpened(call, method: index)
         startRead(slot: slot)
     }
@@ -49,10 +60,6 @@ extension GRPCServer {
     private func requested<Handler: CallHandler>(
         slot: Int, _ call: CallID, _ method: RegisteredMethod, _ handler: Handler
     ) {
-        if method.kind == .serverStream {
-            watchClose(slot: slot)
-            watchDeadline(slot: slot)
-        }
         guard let received = takeReceived(slot: slot) else {
             // grpc-go reads to the end of the stream and returns that error.
             fail(call, EtcdError(.unknown, "EOF"))
@@ -69,9 +76,6 @@ extension GRPCServer {
             }
         }
         reject(outcome, call)
-        if method.kind == .unary, openSlot(call) != nil {
-            waitingCalls.append(WaitingCall(call: call, watchAt: now &+ settings.cancellationWatchDelayNanoseconds))
-        }
     }
 
     /// Rejects a call whose message could not be delivered.

@@ -54,7 +54,6 @@ package final class GRPCServer: CallTransport {
 
         let target: Target
         let kind: GRPCMethod.Kind
-        let outstandingRequests: Int
         let handle: UnsafeMutableRawPointer
     }
 
@@ -106,7 +105,6 @@ package final class GRPCServer: CallTransport {
     /// Accepts connections from any thread.
     package let connectionPort: GRPCConnectionPort
     let filterContext: FilterContext
-    let channelArguments = ChannelArguments.server
     /// The connections by number, until the core has ended their calls.
     var connections: [UInt64: ClientConnection] = [:]
     var lastConnectionNumber: UInt64 = 0
@@ -141,7 +139,7 @@ package final class GRPCServer: CallTransport {
         events = CoreEvents(poller: poller)
         entry = CoreEntry()
         guard let queue = unsafe OpaquePointer(martlet_create_callback_queue()),
-            let server = unsafe channelArguments.withArguments({ unsafe grpc_server_create($0, nil) })
+            let server = unsafe ChannelArguments.server.withArguments({ unsafe grpc_server_create($0, nil) })
         else { unreachable("the core creates queues and servers, or ends the process") }
         unsafe (self.queue, self.server) = (queue, server)
         unsafe grpc_server_register_completion_queue(server, queue, nil)
@@ -176,16 +174,13 @@ package final class GRPCServer: CallTransport {
             throw .methodRejected(path: method.path)
         }
         lockedCounts.withLock { $0.add(method) }
-        unsafe registered.append(
-            RegisteredMethod(
-                target: target, kind: method.kind, outstandingRequests: max(1, method.outstandingRequests),
-                handle: handle))
+        unsafe registered.append(RegisteredMethod(target: target, kind: method.kind, handle: handle))
     }
 
+    /// Requests one call of each method, because the core searches all outstanding requests for each new call. Further
+    /// calls wait in the core, which delivers the next one as soon as it is requested.
     private func armAll() {
-        for registration in registered.indices {
-            for _ in 0..<registered[registration].outstandingRequests { arm(registration) }
-        }
+        for registration in registered.indices { arm(registration) }
         arm(CallSlot.unregistered)
     }
 }

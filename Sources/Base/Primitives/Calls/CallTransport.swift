@@ -142,26 +142,30 @@ package protocol CallHandler: AnyObject {
 ///
 /// The value may be stored and sent to other threads. After the call has ended, functions ignore its ID. `generation`
 /// grows each time the slot is reused, so that no other call gets the same ID.
-package struct CallID: Hashable, Sendable, CustomStringConvertible {
+@usableFromInline package struct CallID: Hashable, Sendable, CustomStringConvertible {
     /// Index of the call's slot.
-    package let index: UInt32
+    @usableFromInline package let index: UInt32
     /// Number of earlier calls in this slot.
-    package let generation: UInt32
+    @usableFromInline package let generation: UInt32
 
-    package init(index: UInt32, generation: UInt32) {
+    @inlinable package init(index: UInt32, generation: UInt32) {
         self.index = index
         self.generation = generation
     }
 
     /// First index of the JSON gateway's slots. All other transports have lower indexes.
-    package static let firstGatewayIndex: UInt32 = 1 << 27
+    @inlinable package static var firstGatewayIndex: UInt32 { 1 << 27 }
 
-    package var isGateway: Bool { index >= Self.firstGatewayIndex }
+    @inlinable package var isGateway: Bool { index >= Self.firstGatewayIndex }
 
     /// Index for arrays of state by call: even for gRPC, odd for the JSON gateway, so that both kinds have low numbers.
-    package var arrayIndex: Int { Int((index << 1 | index >> 27) & (1 << 28 - 1)) }
+    @inlinable package var arrayIndex: Int { Int((index << 1 | index >> 27) & (1 << 28 - 1)) }
 
-    package var description: String { "\(index).\(generation)" }
+    @inlinable package static func == (left: CallID, right: CallID) -> Bool {
+        left.index == right.index && left.generation == right.generation
+    }
+
+    @usableFromInline package var description: String { "\(index).\(generation)" }
 }
 
 /// A method of the server.
@@ -179,16 +183,10 @@ package struct GRPCMethod: Hashable, Sendable {
     /// Path of the HTTP/2 request: `/package.Service/Method`.
     package let path: String
     package let kind: Kind
-    /// Number of calls of this method that the gRPC core may deliver before the server requests more.
-    ///
-    /// The core searches all outstanding requests for each completion, so that a higher number makes all calls slightly
-    /// slower. Frequently called methods need many. Further calls wait in the core until the next poll.
-    package let outstandingRequests: Int
 
-    package init(path: String, kind: Kind, outstandingRequests: Int = 2) {
+    package init(path: String, kind: Kind) {
         self.path = path
         self.kind = kind
-        self.outstandingRequests = outstandingRequests
     }
 }
 

@@ -26,7 +26,7 @@ void *martlet_create_callback_queue(void);
 /// Returns the tag of an operation on such a queue.
 void *martlet_queue_tag(martlet_completion *completion);
 
-/// Calls `body` synchronously within an execution context of the core, which the next three functions require.
+/// Calls `body` synchronously within an execution context of the core, which the next four functions require.
 ///
 /// `idle_call` is NULL or any `grpc_call` with a callback queue. With a call, the callbacks of queues run on this thread.
 void martlet_within_core(void *idle_call, void (*body)(void *context), void *context);
@@ -46,7 +46,10 @@ typedef struct martlet_endpoint {
     void (*destroy)(void *context);
 } martlet_endpoint;
 
-/// Lets a `grpc_server` serve HTTP/2 on an endpoint, with `grpc_channel_args`. `grpc_call_get_peer` returns `peer` for its calls.
+/// Converts `grpc_channel_args` to the core's own immutable format, after the creation of a server. The result is never freed.
+const void *martlet_prepare_arguments(const void *arguments);
+
+/// Lets a `grpc_server` serve HTTP/2 on an endpoint, with prepared arguments. `grpc_call_get_peer` returns `peer` for its calls.
 bool martlet_attach_endpoint(void *server, const void *arguments, martlet_endpoint endpoint, const char *peer);
 
 /// Completes a read or a write of an endpoint.
