@@ -12,6 +12,7 @@ import Testing
         worker.stop()
         #expect(done.withLock { $0 } == Array(0..<1000))
         worker.submit(1000)
+        worker.stop()
         #expect(done.withLock { $0.count } == 1000)
     }
 

@@ -1,17 +1,17 @@
 internal import CPlatform
 internal import Glibc
 internal import Primitives
+public import Synchronization
 
 /// A thread that executes jobs in the order of their submission.
 ///
 /// Only this thread may access the values that `run` captures.
-package final class Worker<Job: Sendable>: @unchecked Sendable {
-    // `Sendable` is unchecked because of the queue and the flags, which are accessed only while holding the lock of
-    // `monitor`.
-    private let monitor = Monitor()
-    private var queue: [Job] = []
-    private var isStopping = false
-    private var hasEnded = false
+@usableFromInline
+package final class Worker<Job: Sendable>: Sendable {
+    @usableFromInline let queue = Mutex((jobs: [Job](), isStopping: false))
+    /// Signalled for the first job of an empty queue, and for each `stop`.
+    @usableFromInline let work = Semaphore()
+    @usableFromInline let end = Semaphore()
 
     /// Starts the thread.
     ///
@@ -19,6 +19,7 @@ package final class Worker<Job: Sendable>: @unchecked Sendable {
     ///   - name: the name shown by debuggers and `ps`, at most 15 bytes.
     ///   - makeRunner: called on the new thread. Returns the function that executes a job. The second argument of that
     ///     function is true if no other job is waiting, so that deferrable work can be done.
+    @inlinable
     package init(name: String, makeRunner: @escaping @Sendable () -> (Job, _ isIdle: Bool) -> Void) {
         startThread(name: name) { [self] in serve(makeRunner()) }
     }
@@ -29,46 +30,57 @@ package final class Worker<Job: Sendable>: @unchecked Sendable {
     }
 
     /// Submits a job. After `stop`, jobs are discarded.
-    package func submit(_ job: Job) {
-        monitor.withLock {
-            if !isStopping { queue.append(job) }
+    @inlinable package func submit(_ job: Job) {
+        let isFirst = queue.withLock { queue in
+            guard !queue.isStopping else { return false }
+            queue.jobs.append(job)
+            return queue.jobs.count == 1
         }
-        // The lock has been released; otherwise the woken thread would have to wait for it.
-        monitor.signal()
+        if isFirst { work.signal() }
     }
 
     /// Stops the thread after it has executed all submitted jobs, and waits until it has finished.
     package func stop() {
-        monitor.withLock { isStopping = true }
-        monitor.signal()
-        monitor.withLock {
-            while !hasEnded { monitor.wait() }
-        }
+        queue.withLock { $0.isStopping = true }
+        work.signal()
+        end.wait()
+        // A repeated call must return, too.
+        end.signal()
     }
 
-    private func serve(_ run: (Job, Bool) -> Void) {
-        while let jobs = take() {
-            for index in 0..<jobs.count {
-                run(jobs[index], index == jobs.count - 1 && isIdle)
+    @inlinable func serve(_ run: (Job, Bool) -> Void) {
+        defer { end.signal() }
+        while true {
+            work.wait()
+            let (jobs, isStopping) = queue.withLock { (exchange(&$0.jobs, with: []), $0.isStopping) }
+            for index in jobs.indices {
+                run(jobs[index], index == jobs.count - 1 && queue.withLock { $0.jobs.isEmpty })
             }
-        }
-        monitor.withLock { hasEnded = true }
-        monitor.signal()
-    }
-
-    /// Waits for jobs and returns all of them; nil if the thread must stop.
-    private func take() -> [Job]? {
-        monitor.withLock {
-            // This class is not specialized, and `isEmpty` would look up conformances at run time.
-            while queue.count == 0 && !isStopping { monitor.wait() }
-            if queue.count == 0 { return nil }
-            defer { queue = [] }
-            return queue
+            if isStopping { return }
         }
     }
+}
 
-    private var isIdle: Bool {
-        monitor.withLock { queue.isEmpty }
+/// A counting semaphore. A wake-up needs one system call less than with a condition variable.
+///
+/// `@unchecked Sendable`: threads may share the semaphore, which is allocated separately because it must not move.
+@safe @usableFromInline
+final class Semaphore: @unchecked Sendable {
+    private let semaphore = UnsafeMutablePointer<sem_t>.allocate(capacity: 1)
+
+    @usableFromInline init() {
+        assertAlways(unsafe sem_init(semaphore, 0, 0) == 0, "a private semaphore needs no resources")
+    }
+
+    deinit {
+        unsafe sem_destroy(semaphore)
+        unsafe semaphore.deallocate()
+    }
+
+    @usableFromInline func signal() { assertAlways(unsafe sem_post(semaphore) == 0, "few signals are pending") }
+
+    @usableFromInline func wait() {
+        while unsafe sem_wait(semaphore) != 0 { assertAlways(errno == EINTR, "only a signal interrupts the wait") }
     }
 }
 
@@ -132,6 +144,7 @@ final class Monitor: @unchecked Sendable {
 /// Starts a detached thread that runs `body`. A failure terminates the process, so use `createThread` after the start.
 ///
 /// - Parameter name: the name shown by debuggers and `ps`. It is truncated to 15 bytes.
+@usableFromInline
 package func startThread(name: String, _ body: @escaping @Sendable () -> Void) {
     let error = createThread(name: name, body)
     // The server needs only a few threads and cannot run without them.
