@@ -9,6 +9,8 @@ int martlet_keep_freed_memory(size_t byte_count) {
     return mallopt(M_MMAP_THRESHOLD, size) && mallopt(M_TRIM_THRESHOLD, size) ? 0 : -1;
 }
 
+void martlet_disable_fast_bins(void) { mallopt(M_MXFAST, 0); }
+
 void martlet_return_freed_memory(void) { malloc_trim(0); }
 
 void martlet_heap_statistics(size_t *allocated, size_t *reserved) {

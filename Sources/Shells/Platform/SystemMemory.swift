@@ -46,6 +46,8 @@ package enum FreedMemory {
     /// Call this before other threads start. A failure is ignored, because it only affects performance.
     package static func keepForReuse() {
         _ = martlet_keep_freed_memory(keptByteCount)
+        // The gRPC core allocates a large block for each call, which would merge all blocks in the fast bins anyway.
+        martlet_disable_fast_bins()
     }
 
     /// Starts a thread that returns all free memory to the system. The C library returns only the end of a heap, and a
