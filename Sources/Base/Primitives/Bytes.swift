@@ -43,17 +43,21 @@ extension Array where Element == UInt8 {
 }
 
 /// Compares two byte strings in key order: negative if `left` sorts first, 0 if both are equal, positive otherwise.
-@inline(__always)
+@inlinable @inline(__always)
 package func compareBytes(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Int {
-    let common = min(left.count, right.count)
     // The first eight bytes decide between most revisions, without a call.
-    if common >= 8 {
+    if min(left.count, right.count) >= 8 {
         let first = unsafe UInt64(bigEndian: left.loadUnaligned(as: UInt64.self))
         let second = unsafe UInt64(bigEndian: right.loadUnaligned(as: UInt64.self))
         if first != second { return first < second ? -1 : 1 }
     }
-    if common > 0, let leftBase = left.baseAddress, let rightBase = right.baseAddress {
-        let order = unsafe memcmp(leftBase, rightBase, common)
+    return unsafe compareAllBytes(left, right)
+}
+
+@usableFromInline
+func compareAllBytes(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Int {
+    if let leftBase = left.baseAddress, let rightBase = right.baseAddress {
+        let order = unsafe memcmp(leftBase, rightBase, min(left.count, right.count))
         if order != 0 { return Int(order) }
     }
     return left.count - right.count

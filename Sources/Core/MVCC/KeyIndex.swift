@@ -102,9 +102,12 @@ struct KeyIndex: Sendable {
     private static func visit<E: Error>(
         _ node: IndexNode, from lower: Bytes?, to upper: Bytes?, _ visit: (IndexNode, Int) throws(E) -> Bool
     ) throws(E) -> Bool {
+        // Most ranges have one key. One comparison then replaces the search for the upper bound.
         if node.isLeaf {
-            let first = lower.map { node.keys.search($0).index } ?? 0
-            let end = upper.map { node.keys.search($0).index } ?? node.keys.count
+            let (first, isFound) = lower.map { node.keys.search($0) } ?? (0, false)
+            let next = isFound ? first + 1 : first
+            let end =
+                upper.map { node.keys.follows($0, at: next) ? next : node.keys.search($0).index } ?? node.keys.count
             var index = first
             while index < end {
                 if !(try visit(node, index)) { return false }
@@ -113,7 +116,8 @@ struct KeyIndex: Sendable {
             return end == node.keys.count
         }
         let first = lower.map { node.childIndex(of: $0) } ?? 0
-        let last = upper.map { node.childIndex(of: $0) } ?? node.children.count - 1
+        let last =
+            upper.map { node.keys.follows($0, at: first) ? first : node.childIndex(of: $0) } ?? node.children.count - 1
         var index = first
         while index <= last {
             let goesOn = try Self.visit(

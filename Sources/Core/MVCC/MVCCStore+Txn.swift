@@ -242,15 +242,12 @@ extension MVCCStore {
     /// - Parameter kind: The field number of the response in `ResponseOp`.
     static func appendResponse(_ kind: UInt8, revision: Int64, body content: SplicedBytes, to body: inout SplicedBytes)
     {
-        var header: Bytes = []
-        if revision != 0 { header.appendField(3, varint: UInt64(bitPattern: revision)) }
-        var front: Bytes = []
-        front.appendField(1, content: header)
-        var response: Bytes = []
-        response.appendField(kind, contentByteCount: front.count + content.count)
-        body.copied.appendField(3, contentByteCount: response.count + front.count + content.count)
-        body.copied += response
-        body.copied += front
+        let headerCount = revision == 0 ? 0 : ProtoSize.field(3, varint: UInt64(bitPattern: revision))
+        let responseCount = ProtoSize.field(1, contentByteCount: headerCount) + content.count
+        body.copied.appendField(3, contentByteCount: ProtoSize.field(Int(kind), contentByteCount: responseCount))
+        body.copied.appendField(kind, contentByteCount: responseCount)
+        body.copied.appendField(1, contentByteCount: headerCount)
+        if revision != 0 { body.copied.appendField(3, varint: UInt64(bitPattern: revision)) }
         body.append(content)
     }
 }

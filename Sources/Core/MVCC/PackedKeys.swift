@@ -59,6 +59,14 @@ struct PackedKeys: Sendable {
         }
     }
 
+    /// Returns whether the key at `index` sorts after `key`; true if `index` is past the last key.
+    func follows(_ key: Bytes, at index: Int) -> Bool {
+        guard index < count else { return true }
+        return unsafe bytes.withUnsafeBytes { all in
+            unsafe key.withUnsafeBytes { unsafe compareBytes(.init(rebasing: all[range(of: index)]), $0) > 0 }
+        }
+    }
+
     /// Returns the number of keys that sort before `key` or equal it.
     func countUpTo(_ key: Bytes) -> Int {
         let (index, isFound) = search(key)

@@ -230,7 +230,11 @@ struct KeyRange {
     init(key: Bytes, rangeEnd: Bytes) {
         lower = key
         if rangeEnd.isEmpty {
-            upper = key + [0]
+            var next: Bytes = []
+            next.reserveCapacity(key.count + 1)
+            next += key
+            next.append(0)
+            upper = next
         } else {
             upper = rangeEnd == [0] ? nil : rangeEnd
         }

@@ -40,8 +40,8 @@ package enum RequestChecks {
     ///   transaction, the operations of the outer one are subtracted.
     package static func check(_ request: TxnRequest, maxTxnOperations: Int) throws(EtcdError) {
         try checkOperations(request, maxTxnOperations: maxTxnOperations)
-        _ = try WrittenKeys(of: request.success)
-        _ = try WrittenKeys(of: request.failure)
+        try WrittenKeys.check(request.success)
+        try WrittenKeys.check(request.failure)
     }
 
     private static func checkOperations(_ request: TxnRequest, maxTxnOperations: Int) throws(EtcdError) {

@@ -9,6 +9,13 @@ struct WrittenKeys {
     private var putList: [Bytes] = []
     private var deletes = DeletedKeys()
 
+    /// Checks that a branch writes no key twice.
+    static func check(_ operations: [RequestOp]) throws(EtcdError) {
+        // Most branches have one operation, which has no conflict unless it is a transaction.
+        let isNested = if case .txn = operations.first?.request { true } else { false }
+        if isNested || operations.count > 1 { _ = try WrittenKeys(of: operations) }
+    }
+
     init(of operations: [RequestOp]) throws(EtcdError) {
         deletes = DeletedKeys(
             operations.compactMap {

@@ -153,7 +153,7 @@ package final class Store {
     /// Verifies the checksums of a record in the file again. Required before its contents become part of a new record,
     /// which would have a valid checksum.
     package func reverify(_ bucket: Bucket, key: Bytes) throws(StoreError) {
-        guard live.change(bucket, of: key) == nil else { return }
+        guard live.tables.change(bucket, of: key) == nil else { return }
         do throws(BoltError) {
             try live.base.reverify(bucket: bucket.name, key: key)
         } catch {
@@ -169,7 +169,7 @@ package final class Store {
         _ bucket: Bucket, key: Bytes, _ visit: (RawSpan) -> Result
     ) throws(StoreError) -> Result? {
         guard bucket == .key else { return try live.withValue(bucket, key: key, visit) }
-        return try live.withRecord(key: key, keyReader, visit)
+        return try live.tables.withRecord(key: key, keyReader, visit)
     }
 
     /// Visits the records of a bucket in key order until `visit` returns false. The spans are valid only during the

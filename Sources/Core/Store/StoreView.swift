@@ -11,22 +11,12 @@ package struct StoreView: Sendable {
 
     /// Returns the value stored under `key`; nil if there is none.
     package func value(_ bucket: Bucket, key: Bytes) throws(StoreError) -> Bytes? {
-        if let change = change(bucket, of: key) { return change }
+        if let change = tables.change(bucket, of: key) { return change }
         do {
             return try base.get(bucket: bucket.name, key: key)
         } catch {
             throw StoreError(error)
         }
-    }
-
-    /// Returns the newest change of a key in the tables: nil if the key did not change, `.some(nil)` if it was deleted.
-    @inline(__always)
-    func change(_ bucket: Bucket, of key: Bytes) -> Bytes?? {
-        // Iterating over the tables themselves would retain and release each table.
-        for index in tables.indices {
-            if let change = tables[index].change(bucket, of: key) { return .some(change) }
-        }
-        return nil
     }
 
     /// Calls `visit` with the value stored under `key`, without copying the value.
@@ -37,30 +27,12 @@ package struct StoreView: Sendable {
     package func withValue<Result>(
         _ bucket: Bucket, key: Bytes, _ visit: (RawSpan) -> Result
     ) throws(StoreError) -> Result? {
-        if let change = change(bucket, of: key) {
+        if let change = tables.change(bucket, of: key) {
             guard let value = change else { return nil }
             return unsafe visit(value.span.bytes)
         }
         do throws(BoltError) {
             return unsafe try base.withValue(bucket: bucket.name, key: key.span.bytes, visit)
-        } catch {
-            throw StoreError(error)
-        }
-    }
-
-    /// Like `withValue` for the `key` bucket, but faster for nearby keys.
-    ///
-    /// - Parameter reader: a reader of this bucket in `base`.
-    @inline(__always)
-    func withRecord<Result>(
-        key: Bytes, _ reader: BucketReader, _ visit: (RawSpan) -> Result
-    ) throws(StoreError) -> Result? {
-        if let change = change(.key, of: key) {
-            guard let value = change else { return nil }
-            return unsafe visit(value.span.bytes)
-        }
-        do throws(BoltError) {
-            return unsafe try reader.withValue(key: key.span.bytes, visit)
         } catch {
             throw StoreError(error)
         }
@@ -135,7 +107,7 @@ package final class RecordReader {
     ///
     /// - Returns: the result of `visit`, or nil if the key does not exist.
     package func withRecord<Result>(key: Bytes, _ visit: (RawSpan) -> Result) throws(StoreError) -> Result? {
-        try view.withRecord(key: key, reader, visit)
+        try view.tables.withRecord(key: key, reader, visit)
     }
 }
 
@@ -167,6 +139,37 @@ package struct StoreSnapshot: Sendable {
     package func read(offset: Int, count: Int) throws(StoreError) -> Bytes {
         do throws(BoltError) {
             return try copy.read(offset: offset, count: count)
+        } catch {
+            throw StoreError(error)
+        }
+    }
+}
+
+/// The tables of a view, newest first. A method of the view would copy all of its fields for each record.
+extension [ChangeTable] {
+    /// Returns the newest change of a key in the tables: nil if the key did not change, `.some(nil)` if it was deleted.
+    @inline(__always)
+    func change(_ bucket: Bucket, of key: Bytes) -> Bytes?? {
+        // Iterating over the tables themselves would retain and release each table.
+        for index in indices {
+            if let change = self[index].change(bucket, of: key) { return .some(change) }
+        }
+        return nil
+    }
+
+    /// Like `StoreView.withValue` for the `key` bucket, but faster for nearby keys.
+    ///
+    /// - Parameter reader: a reader of this bucket in the view's `base`.
+    @inline(__always)
+    func withRecord<Result>(
+        key: Bytes, _ reader: BucketReader, _ visit: (RawSpan) -> Result
+    ) throws(StoreError) -> Result? {
+        if let change = change(.key, of: key) {
+            guard let value = change else { return nil }
+            return unsafe visit(value.span.bytes)
+        }
+        do throws(BoltError) {
+            return unsafe try reader.withValue(key: key.span.bytes, visit)
         } catch {
             throw StoreError(error)
         }
