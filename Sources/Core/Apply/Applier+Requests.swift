@@ -28,15 +28,15 @@ extension Applier {
 
     /// - Parameter deepTxn: The transaction to execute instead of the request's, which then serves only the checks.
     private func apply(
-        _ request: InternalRaftRequest, deepTxn: FlatTxn? = nil, index: LogIndex, records: (UInt64) -> RecordAllowance
+        _ request: LoggedRequest, deepTxn: FlatTxn? = nil, index: LogIndex, records: (UInt64) -> RecordAllowance
     ) throws(ApplyError) -> ApplyOutcome {
-        var outcome = ApplyOutcome(requestID: request.id != 0 ? request.id : request.header?.id ?? 0)
+        var outcome = ApplyOutcome(requestID: request.id)
         do throws(MVCCError) {
             guard var operation = request.operation else {
                 throw .etcd(.malformedEntry("a request without an operation"))
             }
             outcome.operation = AppliedOperation(operation)
-            try check(operation, Credentials(request.header))
+            try check(operation, request.credentials)
             if let deepTxn, case .txn = operation { operation = .txn(try mvcc.chosenOperations(of: deepTxn)) }
             let isWithinQuota = settings.quota.admits(operation, databaseByteCount: settings.quota.byteCount(of: store))
             let id = outcome.requestID
@@ -222,13 +222,26 @@ extension Applier {
     }
 }
 
+/// The contents of an `InternalRaftRequest`, which has a field for each kind of operation and is expensive to copy.
+struct LoggedRequest {
+    let id: UInt64
+    let credentials: Credentials
+    let operation: RaftOperation?
+
+    init(_ request: borrowing InternalRaftRequest) {
+        id = request.id != 0 ? request.id : request.header?.id ?? 0
+        credentials = Credentials(request.header)
+        operation = request.operation
+    }
+}
+
 /// The request in an entry's data.
 enum EntryRequest {
-    case current(InternalRaftRequest)
+    case current(LoggedRequest)
     /// A request whose transaction is too deep for a `TxnRequest`. Only members of etcd propose it.
-    case deep(InternalRaftRequest, FlatTxn)
+    indirect case deep(LoggedRequest, FlatTxn)
     /// A request of the v2 API.
-    case old(V2Request)
+    indirect case old(V2Request)
     case malformed
 
     /// Decodes an entry's data. Field 2 is checked first. In an `InternalRaftRequest` it contains a v2 request. In a
@@ -238,7 +251,7 @@ enum EntryRequest {
         do throws(MessageError) {
             let request = try unsafe decoder.decode(InternalRaftRequest.self, data.span.bytes)
             if request.v2.isEmpty {
-                self = .current(request)
+                self = .current(LoggedRequest(request))
                 return
             }
             if let old = try? V2Request(decoding: request.v2) {
@@ -247,7 +260,7 @@ enum EntryRequest {
             }
         } catch {
             if case .nestedTooDeeply = error, let (txn, request) = try? FlatTxn.decode(entry: data) {
-                self = .deep(request, txn)
+                self = .deep(LoggedRequest(request), txn)
                 return
             }
         }

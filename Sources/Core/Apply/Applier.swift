@@ -186,8 +186,10 @@ extension Applier {
             if request.isFromClient, !settings.ignoresV2Data { throw .clientV2Request }
             try? applyOld(request, &outcome)
         case .current(let request), .deep(let request, _):
-            if let set = request.clusterVersionSet { _ = try? cluster.setVersion(set.ver) }
-            guard let set = request.clusterMemberAttrSet, let attributes = set.memberAttributes else { return }
+            if case .clusterVersionSet(let set) = request.operation { _ = try? cluster.setVersion(set.ver) }
+            guard case .clusterMemberAttrSet(let set) = request.operation, let attributes = set.memberAttributes else {
+                return
+            }
             try? cluster.setAttributes(
                 MemberID(set.memberID), name: attributes.name, clientURLs: attributes.clientURLs)
         }
