@@ -42,7 +42,7 @@ import Testing
     }
 
     @Test func entriesArrivingDuringAWriteFormTheNextBatch() throws {
-        var pipeline = pipeline()
+        let pipeline = pipeline()
         #expect(pipeline.add(round(entries(1...2, term: 1), term: 1, acknowledging: 2), nil).isEmpty)
         let oldest = pipeline.takeBatch()
         let first = try #require(oldest)
@@ -59,7 +59,7 @@ import Testing
     }
 
     @Test func messagesWaitForTheSyncOfAllEarlierBatches() throws {
-        var pipeline = pipeline()
+        let pipeline = pipeline()
         #expect(pipeline.add(round([], term: 1, acknowledging: 1), nil).map(\.index) == [1], "all entries are synced")
         _ = pipeline.add(round(entries(2...2, term: 1), term: 1, acknowledging: nil), nil)
         _ = pipeline.takeBatch()
@@ -72,7 +72,7 @@ import Testing
     }
 
     @Test func replacedEntriesAreNotWritten() throws {
-        var pipeline = pipeline()
+        let pipeline = pipeline()
         _ = pipeline.add(round(entries(1...1, term: 1), term: 1, acknowledging: nil), nil)
         _ = pipeline.takeBatch()
         _ = pipeline.add(round(entries(2...6, term: 1), term: 1, acknowledging: nil), nil)
@@ -87,7 +87,7 @@ import Testing
     }
 
     @Test func aNewCommitIndexAloneNeedsNoBatch() throws {
-        var pipeline = pipeline()
+        let pipeline = pipeline()
         var commit = round([], term: 1, acknowledging: nil)
         commit.hardState?.commit = 7
         _ = pipeline.add(commit, nil)

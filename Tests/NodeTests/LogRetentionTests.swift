@@ -28,14 +28,9 @@ import Testing
             committedIndex: LogIndex(applied), appliedIndex: LogIndex(applied))
     }
 
-    private func forget(_ log: RaftLog, isAlone: Bool = false, needed: UInt64? = nil) -> UInt64 {
-        LogRetention(settings: Self.settings, isAlone: isAlone, neededIndex: needed.map { LogIndex($0) })
+    private func forget(_ log: RaftLog, needed: UInt64? = nil) -> UInt64 {
+        LogRetention(settings: Self.settings, neededIndex: needed.map { LogIndex($0) })
             .compactionIndex(of: log).rawValue
-    }
-
-    @Test func aSoleMemberKeepsNoAppliedEntries() {
-        #expect(forget(log(50, applied: 40, byteCount: 10), isAlone: true) == 40)
-        #expect(forget(log(50, applied: 40, byteCount: 10, compacted: 40), isAlone: true) == 40)
     }
 
     @Test func entriesAreKeptForFollowersAndRemovedInGroups() {

@@ -34,7 +34,7 @@
     @inlinable package init(rawValue: UInt64) { self.rawValue = rawValue }
     @inlinable package init(_ value: UInt64) { self.rawValue = value }
 
-    package static let none = MemberID(0)
+    @inlinable package static var none: MemberID { MemberID(0) }
     @inlinable package static func < (left: MemberID, right: MemberID) -> Bool { left.rawValue < right.rawValue }
     @usableFromInline package var description: String { String(rawValue, radix: 16) }
 }

@@ -88,7 +88,9 @@ package struct SimpleTokens: Sendable {
     }
 
     /// Time of the next call of `advance` that is necessary to release memory.
-    package var nextDeadline: UInt64 { checks.first?.time ?? .max }
+    ///
+    /// The getter is `mutating` only to prevent an implicit copy of the tokens.
+    package var nextDeadline: UInt64 { mutating get { checks.first?.time ?? .max } }
 
     /// Sets the time, in nanoseconds of the monotonic clock, and removes expired tokens.
     package mutating func advance(to now: UInt64) {

@@ -16,7 +16,7 @@ package final class NodeState {
 
     package internal(set) var raft: Raft
     /// Entries and state that are being written to the log.
-    var log: LogPipeline
+    let log: LogPipeline
     /// The store and its in-memory state. A snapshot from the leader replaces them (`SnapshotInstaller`).
     package internal(set) var applier: Applier
     package let measurements = NodeMeasurements()
@@ -54,7 +54,7 @@ package final class NodeState {
     package var store: Store { applier.store }
     package var mvcc: MVCCStore { applier.mvcc }
     package var hasLeader: Bool { raft.leader != .none }
-    var isLeader: Bool { raft.role == .leader }
+    var isLeader: Bool { if case .leader = raft.role { true } else { false } }
 
     /// Whether this member has applied an entry of the current term. A leader then knows all committed entries.
     var hasAppliedEntryOfTerm: Bool { raft.log.term(at: raft.log.appliedIndex) == raft.term }

@@ -22,8 +22,10 @@ extension Raft {
     }
 
     /// The read index if this member is the sole voter, which needs no confirmation; nil if `readIndex` is necessary.
+    ///
+    /// The getter is `mutating` for the same reason as `hasEffects`.
     package var immediateReadIndex: LogIndex? {
-        role == .leader && tracker.isSoleVoter(id) && knowsCommitIndex ? log.committedIndex : nil
+        mutating get { role == .leader && tracker.isSoleVoter(id) && knowsCommitIndex ? log.committedIndex : nil }
     }
 
     /// Handles a peer's read request. A follower forwards it to the leader, which responds directly to the requester.

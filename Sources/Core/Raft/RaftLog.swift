@@ -223,7 +223,7 @@ package struct RaftLog {
         offeredRound = round
         guard hasNewEntries else { return [] }
         defer { offeredIndex = lastIndex }
-        return Array(entries(after: offeredIndex, through: lastIndex))
+        return copyOfEntries(after: offeredIndex, through: lastIndex)
     }
 
     /// Marks all entries returned up to and including this round as synced, up to `index`. Entries that were replaced
@@ -250,7 +250,13 @@ package struct RaftLog {
     mutating func release() -> [RaftEntry] {
         guard hasEntriesToApply else { return [] }
         defer { releasedIndex = committedIndex }
-        return Array(entries(after: releasedIndex, through: committedIndex))
+        return copyOfEntries(after: releasedIndex, through: committedIndex)
+    }
+
+    /// `Array.init` would share the log's storage if the entries fill it. The next change would then allocate the whole
+    /// capacity again.
+    private func copyOfEntries(after index: LogIndex, through last: LogIndex) -> [RaftEntry] {
+        entries(after: index, through: last).map(\.self)
     }
 
     /// Takes back the entries that were returned but not applied, and returns no entries for now.

@@ -13,7 +13,7 @@ package enum ReplicaInput: Sendable {
     case completed(JobResult)
     case peer(PeerEvent)
     /// An operator requests health, metrics or the version.
-    case monitoring(HTTPCall)
+    indirect case monitoring(HTTPCall)
     /// A shutdown request (SIGTERM or SIGINT).
     case shutdownRequested
     /// No call and no connection of a client is left after `ReplicaEnvironment.drainClients`.

@@ -165,7 +165,7 @@ package struct LeaseClock {
             setExpiry(of: index, at: expiries[index] + (now - self.now))
             alarms.set(index, deadline: Self.tick(after: expiries[index]))
         }
-        fresh.removeAll(keepingCapacity: true)
+        if !fresh.isEmpty { fresh.removeAll(keepingCapacity: true) }
         self.now = now
     }
 
@@ -198,6 +198,7 @@ package struct LeaseClock {
     package mutating func takeCheckpoints(_ lessor: Lessor) -> [LeaseCheckpointRequest] {
         let limit = Self.checkpointBatchCount / 2 * Self.checkpointBatchCount
         let indices = checkpoints.takeExpired(now: now / Self.tickNanoseconds, limit: limit)
+        guard !indices.isEmpty else { return [] }
         var ready: [LeaseCheckpoint] = []
         for index in indices where !isExpired(index) {
             let lease = lessor.lease(at: index)

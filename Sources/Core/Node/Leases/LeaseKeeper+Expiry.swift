@@ -18,7 +18,7 @@ extension LeaseKeeper {
     /// Finds leases that have expired, and proposes checkpoints.
     func checkExpiry() {
         let indices = clock.takeExpired(limit: Self.maxCheckCount)
-        expired += indices.map { state.applier.leases.lease(at: $0).id }
+        for index in indices { expired.append(state.applier.leases.lease(at: index).id) }
         let checkpoints = clock.takeCheckpoints(state.applier.leases)
         // A failed checkpoint is not repeated. The next one follows after the usual interval.
         for request in checkpoints {

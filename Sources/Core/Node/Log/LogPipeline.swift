@@ -14,9 +14,9 @@ package import RaftStorage
 /// ```
 /// Votes and responses to vote requests and appends depend on state that may not be synced yet. They are held until the
 /// newest batch at the time of their arrival is synced (ordering rule 1).
-struct LogPipeline {
+final class LogPipeline {
     /// The batch that the log thread is writing; nil when the thread is idle.
-    private(set) var inFlight: LogBatch?
+    private var inFlight: LogBatch?
     /// Messages to send once the batch in flight is synced.
     private var heldInFlight: [RaftMessage] = []
 
@@ -59,7 +59,7 @@ struct LogPipeline {
     /// - Parameter installation: The snapshot that the round starts with; nil if there is none.
     /// - Returns: The `messagesAfterSync` that may be sent at once: all of them if everything is synced, otherwise
     ///   none.
-    mutating func add(_ round: RaftEffects, _ installation: SnapshotInstallation?) -> [RaftMessage] {
+    func add(_ round: RaftEffects, _ installation: SnapshotInstallation?) -> [RaftMessage] {
         if let hardState = round.hardState { self.hardState = hardState }
         if let installation {
             // The snapshot replaces all entries collected before.
@@ -85,11 +85,11 @@ struct LogPipeline {
     /// Makes a new commit index start a batch.
     ///
     /// - Parameter mark: The mark of the last added round.
-    mutating func syncCommitIndex(_ mark: SyncMark) {
+    func syncCommitIndex(_ mark: SyncMark) {
         if hardState != nil { self.mark = mark }
     }
 
-    private mutating func append(_ new: [RaftEntry]) {
+    private func append(_ new: [RaftEntry]) {
         if entries.isEmpty {
             entries = new
             return
@@ -101,7 +101,7 @@ struct LogPipeline {
     }
 
     /// Returns the next batch to write; nil if a batch is in flight or nothing needs a sync.
-    mutating func takeBatch() -> LogBatch? {
+    func takeBatch() -> LogBatch? {
         guard let mark, inFlight == nil else { return nil }
         let batch = LogBatch(entries: entries, hardState: hardState, mark: mark, installation: installation)
         inFlight = batch
@@ -116,7 +116,7 @@ struct LogPipeline {
     }
 
     /// Completes the batch in flight. Returns it, with the messages that may now be sent.
-    mutating func synced(_ lastIndex: LogIndex) -> (batch: LogBatch, messages: [RaftMessage]) {
+    func synced(_ lastIndex: LogIndex) -> (batch: LogBatch, messages: [RaftMessage]) {
         guard let batch = inFlight, batch.lastIndex == lastIndex else {
             unreachable("the completed batch is not the one in flight")
         }

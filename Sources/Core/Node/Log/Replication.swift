@@ -190,15 +190,16 @@ final class Replication: Component {
     /// Compacts Raft's log up to the entries that slow followers may still need.
     private func compactLog() {
         guard !state.raft.isInstalling else { return }
+        // No other member could need the entries.
+        if state.raft.isAlone { return state.raft.compactLog(through: state.raft.log.appliedIndex) }
         // Usually there is nothing to remove. Detect that before copying the settings below.
         let appliedCount = state.raft.log.appliedIndex.rawValue - state.raft.log.compactedIndex.rawValue
         guard
-            state.raft.isAlone || appliedCount > state.settings.snapshotCatchUpEntryCount
+            appliedCount > state.settings.snapshotCatchUpEntryCount
                 || state.raft.logByteCount
                     > min(state.settings.catchUpByteCount, state.settings.transferCatchUpByteCount)
         else { return }
-        let retention = LogRetention(
-            settings: state.settings, isAlone: state.raft.isAlone, neededIndex: peerSnapshots.neededIndex)
+        let retention = LogRetention(settings: state.settings, neededIndex: peerSnapshots.neededIndex)
         state.raft.compactLog(through: retention.compactionIndex(of: state.raft.log))
     }
 }
@@ -213,8 +214,6 @@ final class Replication: Component {
 /// `server/etcdserver/server.go`, `compactRaftLog`): 5,000 entries of 1.5 MiB would take 7 GiB.
 struct LogRetention {
     let settings: NodeSettings
-    /// Whether there is no other member that could need entries.
-    let isAlone: Bool
     /// Last entry of the oldest snapshot that is scheduled, in transfer or was sent recently; nil if there is none. Its
     /// receiver needs the following entries next, so the log keeps more entries, but still within a limit.
     let neededIndex: LogIndex?
@@ -228,7 +227,6 @@ struct LogRetention {
     ///
     /// - Precondition: No snapshot is being installed. All applied entries after `compactedIndex` are then in the log.
     func compactionIndex(of log: RaftLog) -> LogIndex {
-        if isAlone { return log.appliedIndex }
         // Removing entries moves the remaining ones. Wait until the limit is exceeded by an eighth.
         let heldCount = log.appliedIndex.rawValue - log.compactedIndex.rawValue
         let byteLimit = byteLimit

@@ -18,7 +18,7 @@ internal import Store
 /// All slow steps precede the call to Raft. Until then, the member keeps its state and responds to heartbeats. Only one
 /// snapshot is installed at a time.
 package final class SnapshotInstaller: Component {
-    private enum Stage {
+    private indirect enum Stage {
         case idle
         /// Another thread verifies and opens the file. Raft does not know the snapshot yet.
         case preparing(SnapshotPreparation)
@@ -260,10 +260,15 @@ package final class SnapshotInstaller: Component {
 ///                                                   with this
 /// ```
 /// `InterruptedInstallation` handles an interruption between these steps at the next start.
-struct SnapshotInstallation: Sendable {
+final class SnapshotInstallation: Sendable {
     let record: SnapshotRecord
     /// Path of the received file.
     let path: String
+
+    init(record: SnapshotRecord, path: String) {
+        self.record = record
+        self.path = path
+    }
 
     /// Index of the last entry in the file.
     var index: LogIndex { record.contents.index }

@@ -199,13 +199,13 @@ package enum PeerEvent: Sendable {
     case connected(MemberID)
     case disconnected(MemberID)
     /// A snapshot was received. The database file at `path` is synced.
-    case snapshotReceived(RaftMessage, path: String)
+    indirect case snapshotReceived(RaftMessage, path: String)
     /// A snapshot was sent or has failed.
     case snapshotSent(RequestToken, MemberID, succeeded: Bool)
     /// A request to a peer was completed. The first value is its number.
-    case responded(UInt64, Result<PeerResponse, PeerRequestError>)
+    indirect case responded(UInt64, Result<PeerResponse, PeerRequestError>)
     /// A peer sent a request that only the core can handle.
-    case call(HTTPCall)
+    indirect case call(HTTPCall)
     /// A peer reports that this member was removed from the cluster.
     case removed
 }
