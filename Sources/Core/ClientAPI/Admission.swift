@@ -160,7 +160,7 @@ package final class Admission {
         if isRunning(call) { return true }
         let cost = Limits.callByteCount + message.byteCount + byteCount
         let lane = Kind(method, byteCount: byteCount, isReadOnlyTxn: isReadOnlyTxn).rawValue
-        if hasRoom(in: lane), lanes[lane].queue.isEmpty {
+        if hasRoom(in: lane), waitingCount == 0 || lanes[lane].queue.isEmpty {
             start(call, in: lane, cost: cost, messageByteCount: message.byteCount)
             return true
         }

@@ -90,7 +90,7 @@ package final class EtcdServices: CallHandler {
         snapshots = SnapshotService(node: node, responder: responder)
         locks = LockManager(node: node) { [responder] in responder.sender(of: CallID($0)) }
         observations = ObserveService(locks: locks, responder: responder)
-        node.nameClients { [weak self] in self?.clientName(of: $0) ?? "" }
+        node.nameClients { [unowned self] in clientName(of: $0) }
     }
 
     /// Number of calls of the Lock and Election services whose requests are in memory, including cancelled calls.
@@ -212,12 +212,12 @@ package final class EtcdServices: CallHandler {
     /// Sends the node's response to a request. The renewal service and the lock manager process the responses to their
     /// own requests.
     package func respond(to token: RequestToken, _ result: Result<EncodedResponse, EtcdError>) {
-        if token.requester == .lock {
+        if case .lock = token.requester {
             locks.responseReceived(token, result)
             executeLockEffects()
             return
         }
-        if token.requester == .renewal {
+        if case .renewal = token.requester {
             if let call = renewals.complete(token, result) { send(on: call) }
             return
         }
@@ -347,7 +347,7 @@ package final class EtcdServices: CallHandler {
 
     /// Sends the next message of a stream, if the client can receive it.
     package func streamReady(_ token: RequestToken) {
-        if token.requester == .lock {
+        if case .lock = token.requester {
             locks.streamReady(token)
             executeLockEffects()
             return

@@ -137,26 +137,27 @@ final class Responder {
 
 /// Encodes the header of responses: field 1, `ResponseHeader`. The buffer is reused.
 struct ResponseHeaderWriter {
-    /// Encoded cluster ID and member ID, which are the same in every header.
-    private let identity: Bytes
-    private(set) var bytes: Bytes = []
+    /// Length in bytes of the tag, the length and the two IDs, with which every header begins.
+    private let startByteCount: Int
+    /// The values in `bytes`; nil before the first header.
+    private var current: (revision: Int64, term: Term)?
+    private(set) var bytes: Bytes
 
     init(clusterID: ClusterID, memberID: MemberID) {
         var header = ResponseHeader()
         header.clusterID = clusterID.rawValue
         header.memberID = memberID.rawValue
-        identity = header.encoded()
+        // The length fits in one byte, because two IDs, a revision and a term take at most 4 x 11 bytes.
+        bytes = [1 << 3 | 2, 0] + header.encoded()
+        startByteCount = bytes.count
         bytes.reserveCapacity(64)
     }
 
     /// Encodes a header into `bytes`.
     mutating func write(revision: Int64, term: Term) {
-        bytes.removeAll(keepingCapacity: true)
-        bytes.append(1 << 3 | 2)
-        // The length fits in one byte, because two IDs, a revision and a term take at most 4 x 11 bytes. It is set
-        // below.
-        bytes.append(0)
-        bytes.append(contentsOf: identity)
+        if let current, current.revision == revision, current.term == term { return }
+        current = (revision, term)
+        bytes.removeLast(bytes.count - startByteCount)
         appendVarint(field: 3, UInt64(bitPattern: revision))
         appendVarint(field: 4, term.rawValue)
         bytes[1] = UInt8(bytes.count - 2)
