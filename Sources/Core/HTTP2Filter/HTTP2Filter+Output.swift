@@ -189,7 +189,9 @@ extension HTTP2Filter {
         }
         if header.kind == .windowUpdate {
             guard let index = streams.index(of: id) else { unreachable("a backend's stream is open") }
-            streams[at: index].windowIncrease += Int(payload.uint32(at: 0))
+            let increase = Int(payload.uint32(at: 0))
+            streams[at: index].windowIncrease += increase
+            streams[at: index].unreadFrames.returned(byteCount: increase)
             return updateWindow(of: &streams[at: index], id)
         }
         context.clientOutput.append(FrameHeader(header.kind, stream: id, length: payload.count))

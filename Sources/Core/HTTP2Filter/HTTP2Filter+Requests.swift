@@ -213,6 +213,10 @@ extension HTTP2Filter {
             let findings = stream.framing.forward(
                 content, limit: context.settings.maxMessageByteCount, to: &context.grpcInput)
             context.grpcFrameCount += 1
+            if stream.unreadFrames.add(byteCount: content.count, endsMessage: findings.endsMessage) {
+                stream.byteCount += Self.frameReferenceByteCount
+                streamByteCount += Self.frameReferenceByteCount
+            }
             // Decompressing one message can take milliseconds.
             if findings.hasCompressedMessage { batch.byteCount = 0 }
             if findings.hasRejectedMessage { stream.isInputClosed = true }

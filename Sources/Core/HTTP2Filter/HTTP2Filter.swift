@@ -46,6 +46,7 @@ package final class HTTP2Filter {
         /// Whether the client has received the first header block of a call's response.
         var hasResponseHead = false
         var framing: MessageFraming
+        var unreadFrames = UnreadFrames()
         /// Number of bytes of content that the client may send.
         var inputWindow = FilterSettings.streamWindowByteCount
         /// Sum in bytes of the backend's window updates that the client has not received.
@@ -62,6 +63,8 @@ package final class HTTP2Filter {
     /// Memory in bytes that a stream needs in a backend and in the filter, measured with gRPC 1.51.
     static var backendStreamByteCount: Int { 10 << 10 }
     static var deferredStreamByteCount: Int { 200 }
+    /// Memory in bytes that the core needs to refer to the content of a DATA frame.
+    package static var frameReferenceByteCount: Int { 64 }
     /// Memory in bytes that the tables of the filter and of the core can keep for a stream after its end.
     private static var endedStreamByteCount: Int { 128 }
     /// Memory in bytes that the core's output buffers can keep for each response to one batch of input.

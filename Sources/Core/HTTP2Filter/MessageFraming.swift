@@ -9,6 +9,7 @@ package struct MessageFraming {
     struct Findings {
         var hasCompressedMessage = false
         var hasRejectedMessage = false
+        var endsMessage = false
     }
 
     private static var prefixByteCount: Int { 5 }
@@ -43,6 +44,7 @@ package struct MessageFraming {
                 let count = min(Int(remainingByteCount), bytes.count - position)
                 remainingByteCount -= UInt32(count)
                 position += count
+                if remainingByteCount == 0 { findings.endsMessage = true }
                 continue
             }
             let (prefixStart, earlierCount) = (position, prefixCount)
@@ -69,6 +71,7 @@ package struct MessageFraming {
             }
             (prefix, prefixCount, remainingByteCount) = (0, 0, length)
             messageCount = min(2, messageCount + 1)
+            if length == 0 { findings.endsMessage = true }
             if format != 0 { findings.hasCompressedMessage = true }
         }
         output.append(bytes.extracting(start..<position))
@@ -95,4 +98,38 @@ package struct MessageFraming {
         default: EtcdError(.internal, "grpc: received unexpected payload format \(format)")
         }
     }
+}
+
+/// An upper bound of the number of a stream's DATA frames that have waited in the core at the same time.
+///
+/// The core lists the frames of unread messages in an array, which can keep its largest size until the end of the
+/// stream. A client can fill a window with a million frames.
+///
+/// ```
+///      read      |     older     |   newer    ...     each bar is the end of a message
+/// ```
+/// The core returns a message to the window when it begins to read it. The older frames are therefore read once all of
+/// their bytes are returned. The next end of a message then makes the newer frames the older ones.
+struct UnreadFrames {
+    /// Numbers of frames, and of their bytes that the core has not returned. The core can return bytes in advance.
+    private var older = (count: 0, byteCount: 0)
+    private var newer = (count: 0, byteCount: 0)
+    /// The stream's own memory has room for eight frames.
+    private var peakCount = 8
+
+    /// Adds a frame, and returns whether the bound has grown by one frame.
+    mutating func add(byteCount: Int, endsMessage: Bool) -> Bool {
+        newer.count += 1
+        newer.byteCount += byteCount
+        let isPeak = older.count + newer.count > peakCount
+        if isPeak { peakCount += 1 }
+        if endsMessage, older.byteCount <= 0 {
+            older = (newer.count, older.byteCount + newer.byteCount)
+            newer = (0, 0)
+        }
+        return isPeak
+    }
+
+    /// Handles a window update of the core.
+    mutating func returned(byteCount: Int) { older.byteCount -= byteCount }
 }

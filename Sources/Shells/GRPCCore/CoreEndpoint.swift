@@ -1,5 +1,6 @@
 internal import CGRPC
 internal import CGRPCShim
+internal import HTTP2Filter
 internal import Primitives
 internal import Synchronization
 
@@ -33,8 +34,6 @@ final class CoreEndpoint: @unchecked Sendable {
         let byteCount: Int
     }
 
-    /// Memory in bytes that the core needs to refer to the content of a DATA frame.
-    private static let frameByteCount = 64
     /// The settings of all transports. They are immutable, so threads can share them.
     nonisolated(unsafe) private static let arguments = unsafe ChannelArguments.server.withArguments {
         unsafe martlet_prepare_arguments($0)
@@ -142,7 +141,7 @@ final class CoreEndpoint: @unchecked Sendable {
         }
         guard let read else { return }
         if !hasEnded {
-            let slice = unsafe countedSlice(input, extraByteCount: frameCount * Self.frameByteCount)
+            let slice = unsafe countedSlice(input, extraByteCount: frameCount * HTTP2Filter.frameReferenceByteCount)
             unsafe grpc_slice_buffer_add(UnsafeMutablePointer(bitPattern: read.slices), slice)
         }
         entry.run(announcesCalls: true) {
