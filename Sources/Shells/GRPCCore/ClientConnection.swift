@@ -35,7 +35,8 @@ final class ClientConnection {
     /// Whether the connection is in the server's `earlyConnections`.
     var isQueuedEarly = false
     /// Completed reads that wait, at most one per stream. The connection stays in the queue of turns meanwhile.
-    var reads = Deque<CoreEvents.Completion>()
+    /// A read does not keep the slot of a call that ends, because no budget counts such a call.
+    var reads = Deque<(call: CallID, succeeded: Bool)>()
     /// Time in nanoseconds spent on stream messages since the connection's last turn.
     var earlyNanoseconds: UInt64 = 0
     /// The value of `usedByteCount` in the server's total.

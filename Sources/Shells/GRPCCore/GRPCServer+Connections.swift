@@ -105,7 +105,7 @@ extension GRPCServer {
     private func deliverMessages<Handler: CallHandler>(of connection: ClientConnection, _ handler: Handler) -> Int {
         var count = assignReads(handler, during: connection)
         while let read = connection.reads.popFirst() {
-            complete(read.tag, succeeded: read.succeeded, handler)
+            if let slot = openSlot(read.call) { readCompleted(slot: slot, succeeded: read.succeeded, handler) }
             count += 1
             if connection.reads.isEmpty {
                 sendResponses()
@@ -117,17 +117,19 @@ extension GRPCServer {
         return count
     }
 
-    /// Queues the completed reads at their connections. Returns the number of reads without a connection, which are
-    /// handled at once.
+    /// Queues the completed reads at their connections. Returns the number of reads whose call or connection has
+    /// ended, which are handled at once.
     private func assignReads<Handler: CallHandler>(_ handler: Handler, during turn: ClientConnection? = nil) -> Int {
         var count = 0
         while let read = events.nextRead() {
-            guard let connection = slots[read.tag.slot].connection else {
+            let slot = read.tag.slot
+            guard slots[slot].phase == .open, let connection = slots[slot].connection else {
                 complete(read.tag, succeeded: read.succeeded, handler)
                 count += 1
                 continue
             }
-            connection.reads.append(read)
+            slots[slot].pendingCompletions -= 1
+            connection.reads.append((callID(ofSlot: slot), read.succeeded))
             if connection === turn { continue }
             schedule(connection)
             if connection.reads.count == 1, connection.earlyNanoseconds < Self.maxEarlyNanoseconds,

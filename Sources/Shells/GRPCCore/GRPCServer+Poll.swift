@@ -122,7 +122,7 @@ extension GRPCServer {
         if isHandlers(slot: slot) { handler.callEnded(call) }
     }
 
-    private func readCompleted<Handler: CallHandler>(slot: Int, succeeded: Bool, _ handler: Handler) {
+    func readCompleted<Handler: CallHandler>(slot: Int, succeeded: Bool, _ handler: Handler) {
         slots[slot].flags.remove(.readInFlight)
         guard slots[slot].phase == .open else { return }
         let call = callID(ofSlot: slot)

@@ -73,9 +73,6 @@ extension GRPCServer {
             slots[slot].phase = .ended
             if slots[slot].pendingCompletions == 0 { free(slot: slot) }
         }
-        while let connection = turns.next() {
-            while let read = connection.reads.popFirst() { discard(read.tag, succeeded: read.succeeded) }
-        }
         while true {
             sendResponses()
             while let done = events.nextRequest() ?? events.nextRead() ?? events.nextBatch() {
