@@ -312,6 +312,10 @@ class Load(threading.Thread):
                 client = self.server.client()
         client.close()
 
+    def wait_for_response(self):
+        count = self.count
+        assert wait_until(lambda: self.count > count)
+
     def stop(self):
         self.is_stopped = True
         self.join()
@@ -331,6 +335,8 @@ def test_rotation(files):  # pylint: disable=redefined-outer-name
             for source, path in zip(pairs[number % len(pairs)], paths):  # first the certificate, then the key
                 replace(source, path)
                 time.sleep(0.1)
+                for load in loads:
+                    load.wait_for_response()
         for load in loads:
             load.stop()
         errors = [error for load in loads for error in load.errors]
