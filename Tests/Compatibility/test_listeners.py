@@ -314,6 +314,10 @@ def test_names_of_a_source_address(tmp_path: Path) -> None:
     peers = {("127.0.0.7", "*.first.test"): True, ("127.0.0.7", "*.second.test"): True, ("127.0.0.7", "*.alias.test"): False,
              ("127.0.0.8", "*.canonical.test"): True, ("127.0.0.8", "*.alias.test"): True, ("127.0.0.8", "*.line.test"): True,
              ("127.0.0.8", "*.first.test"): False}
+    for number, (label, is_valid) in enumerate({"_a-1": True, "7": True, "-a": False, "a-": False, "a!b": False, "*": False}.items()):
+        records.append(f"--ptr-record=9.0.0.127.in-addr.arpa,{label}.domain{number}.test")
+        hosts += f"127.0.0.10 {label}.domain{number}.test\n"
+        peers |= {(address, f"*.domain{number}.test"): is_valid for address in ("127.0.0.9", "127.0.0.10")}
     flags = ["--peer-client-cert-auth", "--peer-trusted-ca-file", certificates.authority.certificate]
     with name_server(records), system_file("/etc/hosts", hosts), SecureServer(certificates, flags) as server:
         for (address, pattern), is_accepted in peers.items():

@@ -143,7 +143,18 @@ package enum NameResolver {
         guard let bytes = HostAddress.bytes(address) else { return [] }
         let listed = lines(of: "/etc/hosts") { HostAddress.bytes(Bytes($0).text) == bytes }
             .filter { HostAddress.bytes($0[0]) == bytes }.flatMap { $0.dropFirst() }
-        return listed.isEmpty ? pointerRecords(of: bytes) : listed.map(withoutFinalDot)
+        return (listed.isEmpty ? pointerRecords(of: bytes) : listed.map(withoutFinalDot)).filter(isHostName)
+    }
+
+    /// Returns whether a name is valid (RFC 1123, 2.1), with underscores as in Go 1.26 (`net/lookup.go`, `LookupAddr`).
+    /// A label with an escaped dot could otherwise match the wildcard of another domain.
+    private static func isHostName(_ name: String) -> Bool {
+        let labels = name.split(separator: ".", omittingEmptySubsequences: false)
+        func isValid(_ label: Substring) -> Bool {
+            (1...63).contains(label.utf8.count) && label.first != "-" && label.last != "-"
+                && label.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-" || $0 == "_") }
+        }
+        return name.utf8.count <= 253 && labels.allSatisfy(isValid) && !labels.joined().allSatisfy(\.isNumber)
     }
 
     /// Returns true if a numeric address is one of a host's addresses.
