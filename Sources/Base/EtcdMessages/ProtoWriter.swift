@@ -132,19 +132,11 @@ package struct BackwardWriter {
     /// Writes a number without a tag.
     @inline(__always)
     package mutating func varint(_ value: UInt64) {
-        if value < 0x80 {
-            let destination = unsafe take(1)
-            unsafe destination.initialize(to: UInt8(truncatingIfNeeded: value))
-            return
+        var destination = unsafe take(value < 0x80 ? 1 : ProtoSize.varint(value))
+        value.forEachVarintByte { byte in
+            unsafe destination.initialize(to: byte)
+            unsafe destination += 1
         }
-        let byteCount = ProtoSize.varint(value)
-        let destination = unsafe take(byteCount)
-        var rest = value
-        for index in 0..<byteCount - 1 {
-            unsafe (destination + index).initialize(to: UInt8(truncatingIfNeeded: rest) | 0x80)
-            rest >>= 7
-        }
-        unsafe (destination + (byteCount - 1)).initialize(to: UInt8(truncatingIfNeeded: rest))
     }
 
     /// Writes bytes unchanged.

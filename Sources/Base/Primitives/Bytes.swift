@@ -115,12 +115,20 @@ extension Array where Element == UInt8 {
     /// Appends the shortest varint of a number.
     @inlinable
     package mutating func append(varint value: UInt64) {
-        var rest = value
+        value.forEachVarintByte { append($0) }
+    }
+}
+
+extension UInt64 {
+    /// Calls `body` with each byte of the number's shortest varint.
+    @inlinable @inline(__always)
+    package func forEachVarintByte(_ body: (UInt8) -> Void) {
+        var rest = self
         while rest >= 0x80 {
-            append(UInt8(truncatingIfNeeded: rest) | 0x80)
+            body(UInt8(truncatingIfNeeded: rest) | 0x80)
             rest >>= 7
         }
-        append(UInt8(truncatingIfNeeded: rest))
+        body(UInt8(truncatingIfNeeded: rest))
     }
 }
 
