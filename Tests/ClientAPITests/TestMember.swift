@@ -149,7 +149,7 @@ final class TestMember {
         let hasDelivered = transport?.deliver(to: services) ?? false
         server?.poll(services, timeoutNanoseconds: 500_000)
         now += 1_000_000
-        replica.tick(now: now)
+        replica.handle(.tick(now: now))
         let eventCount = client.poll(timeoutNanoseconds: 0) { call, event in
             switch event {
             case .message(let message): messages[call, default: []].append(message)

@@ -108,7 +108,7 @@ final class FuzzCluster {
                 member.node.peers.unreachable(MemberID(message.to))
                 continue
             }
-            receiver.replica.tick(now: now)
+            receiver.replica.handle(.tick(now: now))
             receiver.node.receive(message)
         }
         for request in requests {

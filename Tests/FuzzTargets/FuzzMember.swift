@@ -53,7 +53,7 @@ final class FuzzMember: ReplicaEnvironment {
     func turn(now: UInt64) -> Bool {
         guard !isRemoved else { return false }
         transport.clockNanoseconds = now
-        replica.tick(now: now)
+        replica.handle(.tick(now: now))
         let hasCalls = [transport.deliver(to: replica.services), gateway.deliver(to: replica.services)].contains(true)
         replica.step(in: self)
         let completed = isStalled ? [] : results.take()

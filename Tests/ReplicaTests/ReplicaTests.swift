@@ -69,7 +69,7 @@ import Testing
         func nanosecondsUntilStop() -> UInt64 {
             let start = replica.now
             for _ in 0..<1000 where stops.isEmpty {
-                replica.tick(now: replica.now + replica.nanosecondsToNextWork(max: 60_000_000_000))
+                replica.handle(.tick(now: replica.now + replica.nanosecondsToNextWork(max: 60_000_000_000)))
                 settle()
             }
             #expect(stops.count == 1)
@@ -149,7 +149,7 @@ import Testing
         var now: UInt64 = 0
         for _ in 1...5 {
             now += second
-            environment.replica.tick(now: now)
+            environment.replica.handle(.tick(now: now))
             environment.settle()
         }
         #expect(environment.replica.nanosecondsToNextWork(max: 60 * second) > second)

@@ -7,8 +7,12 @@ package import Node
 package import Primitives
 package import Store
 
-/// An event for a member, other than the passage of time and the calls of clients.
+/// An event for a member, other than the calls of clients.
 package enum ReplicaInput: Sendable {
+    /// The monotonic clock in nanoseconds. It follows each wait, and precedes the events that ended the wait.
+    case tick(now: UInt64)
+    /// The wall clock, which may jump, in nanoseconds since 1970. `tick` advances it.
+    case unixTime(nanoseconds: Int64)
     /// A job was completed.
     case completed(JobResult)
     case peer(PeerEvent)
@@ -28,8 +32,8 @@ package enum ReplicaInput: Sendable {
 ///                    PeerAPI ───────┤     jobs, messages, events
 ///                    Shutdown ──────┘
 /// ```
-/// Each round of its thread consists of `step`, a wait of at most `nanosecondsToNextWork`, `tick`, and `handle` for the
-/// events that ended the wait.
+/// Each round of its thread consists of `step`, a wait of at most `nanosecondsToNextWork`, and `handle` for a tick and
+/// the events that ended the wait.
 package final class Replica {
     /// The handler of the clients' calls.
     package let services: EtcdServices
@@ -73,18 +77,13 @@ package final class Replica {
     /// Time of the last `tick`, in nanoseconds of the monotonic clock.
     package var now: UInt64 { node.now }
 
-    /// Advances the time. Must be called after each wait, before the events that ended it.
-    package func tick(now: UInt64) {
-        node.tick(now: now)
-        services.tick()
-    }
-
-    /// Sets the wall clock, which may jump, in nanoseconds since 1970. `tick` advances it.
-    package func setUnixTime(nanoseconds: Int64) { node.setUnixTime(nanoseconds: nanoseconds) }
-
     /// Handles an event. The next `step` executes its effects.
     package func handle(_ input: ReplicaInput) {
         switch input {
+        case .tick(let now):
+            node.tick(now: now)
+            services.tick()
+        case .unixTime(let nanoseconds): node.setUnixTime(nanoseconds: nanoseconds)
         case .completed(let result): node.complete(result)
         case .peer(let event): handle(event)
         case .monitoring(let call): monitoring.handle(call)

@@ -190,8 +190,8 @@ final class ReplicaLoop {
         for input in mailbox.takeAll() { deliver(input) }
         if mailbox.hasGatewayEvents { deliverGatewayEvents() }
         let now = clock.monotonicNanoseconds()
-        replica.tick(now: now)
-        replica.setUnixTime(nanoseconds: clock.unixNanoseconds())
+        replica.handle(.tick(now: now))
+        replica.handle(.unixTime(nanoseconds: clock.unixNanoseconds()))
         if drain == .inProgress, frontEnds.isDrained, http.isDrained {
             drain = .complete
             replica.handle(.clientsDrained)

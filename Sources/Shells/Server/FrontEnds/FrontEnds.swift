@@ -54,7 +54,7 @@ final class SingleFrontEnd: FrontEnds {
     func wait(_ replica: Replica, timeoutNanoseconds: UInt64) {
         server.poll(replica.services, timeoutNanoseconds: timeoutNanoseconds) {
             // The deadlines of the requests that ended the wait start now. The server has just read the same clock.
-            replica.tick(now: server.arrivalNanoseconds)
+            replica.handle(.tick(now: server.arrivalNanoseconds))
         }
     }
 

@@ -67,7 +67,7 @@ final class ParallelFrontEnds: FrontEnds, @unchecked Sendable {
         lock.lock()
         entryTime = clock.threadNanoseconds()
         shared.arrivalNanoseconds = clock.monotonicNanoseconds()
-        replica.tick(now: shared.arrivalNanoseconds)
+        replica.handle(.tick(now: shared.arrivalNanoseconds))
     }
 
     /// Hands the commands to their front ends, under the lock so that they stay in order, and wakes each of the others

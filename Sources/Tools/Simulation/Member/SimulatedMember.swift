@@ -191,9 +191,9 @@ final class SimulatedMember {
     func advance(nanoseconds: UInt64) {
         // The core first receives the time up to now, as in a real member after each round. Otherwise past events would
         // seem to happen later.
-        replica.tick(now: clock.monotonicNanoseconds())
+        replica.handle(.tick(now: clock.monotonicNanoseconds()))
         clock.advance(nanoseconds: nanoseconds)
-        replica.tick(now: clock.monotonicNanoseconds())
+        replica.handle(.tick(now: clock.monotonicNanoseconds()))
         takeEffects()
     }
 
@@ -206,7 +206,7 @@ final class SimulatedMember {
     /// Reports the current time to the core without taking its effects. The following call of `step` takes them.
     func noteTime() {
         guard isRunning else { return }
-        replica.tick(now: clock.monotonicNanoseconds())
+        replica.handle(.tick(now: clock.monotonicNanoseconds()))
     }
 
     /// Passes an event to the core, and takes its effects.
