@@ -77,6 +77,10 @@
     case deletionLostAtCompaction
     /// A compaction interrupted by a crash is not continued.
     case compactionForgotten
+    /// A start uses the index file as it is, although the database has changed since it was saved.
+    case staleIndexTrusted
+    /// Only the member that sends the response executes the failure branch of a transaction (rule 4).
+    case applyDependsOnRequester
 
     // MARK: Reads
 

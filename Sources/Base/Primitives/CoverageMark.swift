@@ -129,6 +129,18 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case mvccCompactionInSlices
     /// A restart continued a compaction that a crash had interrupted.
     case mvccCompactionContinued
+    /// A start used an index file that belonged to the state of the database.
+    case mvccIndexLoaded
+    /// A start applied later changes to an index file.
+    case mvccIndexUpdated
+    /// A start ignored an intact index file that did not match the records.
+    case mvccIndexRejected
+    /// The statistics of a prefix used the sums of a subtree without recent writes.
+    case statisticsSkippedSubtree
+    /// A revision left the window of the write rates.
+    case statisticsSampleExpired
+    /// A sorted range dropped the candidates beyond its limit.
+    case mvccCandidatesDropped
     /// A watch was created with a start revision before the compacted one.
     case watchCompactedAtCreation
     /// A compaction removed revisions that a watcher still had to read.

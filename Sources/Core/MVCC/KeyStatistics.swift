@@ -54,6 +54,7 @@ package struct KeyStatistics: Sendable {
         // Only leaves with recent writes, and the two at the bounds, are read.
         index.root.cover(from: prefix.isEmpty ? nil : prefix, to: prefix.prefixEnd) { subtree in
             guard subtree.lastRevision <= recentRevision else { return false }
+            reached(.statisticsSkippedSubtree)
             sum.add(subtree)
             return true
         } entry: { entry in
@@ -62,6 +63,7 @@ package struct KeyStatistics: Sendable {
         }
         usage.prefix = prefix
         usage.keys = Int64(index.liveCount(from: prefix, to: prefix.prefixEnd))
+        assertAlways(usage.keys <= sum.recordCount, "every key has a record")
         usage.liveBytes = Int64(sum.liveByteCount)
         usage.revisions = Int64(sum.recordCount)
         usage.totalBytes = Int64(sum.byteCount)
@@ -167,6 +169,7 @@ struct KeyUsage: Equatable {
     }
 
     mutating func subtract(_ other: KeyUsage) {
+        assertAlways(other.recordCount <= recordCount && other.byteCount <= byteCount, "a subtree contains its parts")
         liveByteCount -= other.liveByteCount
         recordCount -= other.recordCount
         byteCount -= other.byteCount

@@ -54,7 +54,8 @@ extension MVCCStore {
     private func loadIndex(_ saved: consuming IndexFile, _ report: (RestoreProgress) -> Void) throws(MVCCError) {
         let savedRevision = saved.index.root.usage.lastRevision
         var loaded = exchange(&saved.index, with: KeyIndex())
-        if saved.storeState == store.committedState {
+        if saved.storeState == store.committedState || Canary.staleIndexTrusted.isChosen {
+            reached(.mvccIndexLoaded)
             (index, indexOrigin, currentRevision) = (loaded, .loaded, max(1, savedRevision))
             return
         }
@@ -72,7 +73,9 @@ extension MVCCStore {
                     change, to: Bytes(copying: key), createRevision: fields.createRevision, version: fields.version)
             }
         }
-        if found == expected { (index, indexOrigin) = (loaded, .updated) }
+        guard found == expected else { return reached(.mvccIndexRejected) }
+        reached(.mvccIndexUpdated)
+        (index, indexOrigin) = (loaded, .updated)
     }
 
     private func buildIndex(_ report: (RestoreProgress) -> Void) throws(MVCCError) {

@@ -19,6 +19,9 @@ extension MVCCStore {
     {
         let start = counts.beginTransaction()
         let path = try decide(request)
+        if Canary.applyDependsOnRequester.isChosen, case .unwanted = records, !path.succeeded {
+            return EncodedResponse(revision: currentRevision, body: [])
+        }
         let mustSimulate = try checkOperations(request, path, leases: leases)
         // etcd counts the check phase and the execution phase as separate transactions.
         counts.endTransaction(begunAt: start)

@@ -51,6 +51,9 @@ package final class Statistics: Component {
     func step() {
         guard state.now - samples[samples.count - 1].time >= Self.sampleNanoseconds else { return }
         samples.append(Sample(time: state.now, revision: state.mvcc.currentRevision))
-        while samples.count > 1, state.now - samples[1].time >= Self.windowNanoseconds { samples.removeFirst() }
+        while samples.count > 1, state.now - samples[1].time >= Self.windowNanoseconds {
+            reached(.statisticsSampleExpired)
+            samples.removeFirst()
+        }
     }
 }

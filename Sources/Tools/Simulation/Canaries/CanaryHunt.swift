@@ -77,12 +77,11 @@ package struct CanaryHunt: Sendable {
             case .deletionLostAtCompaction: Self(.member, 40, "compactions=40,watches=8,deletes=60")
             case .readIndexWithoutQuorum:
                 Self(.cluster, 20, "members=3,requests=1500,faults.isolate-leader=100,keys=2,\(Self.manyReaders)")
-            case .readIndexBeforeOwnEntry:
-                Self(.cluster, 20, Self.manyTransfers)
+            case .readIndexBeforeOwnEntry: Self(.cluster, 20, Self.manyTransfers)
             case .readIndexNumberReused:
                 Self(.cluster, 20, "members=3,duplication=3000,delay-nanoseconds=80000000,clients=20,ranges=60")
-            case .readsAreNotConfirmed, .usageKeepsReplacedRecords: Self(.cluster, 10)
-            case .compareEndsWithSlice: Self(.member, 30, "large-keys=1")
+            case .readsAreNotConfirmed, .usageKeepsReplacedRecords, .applyDependsOnRequester: Self(.cluster, 10)
+            case .compareEndsWithSlice, .staleIndexTrusted: Self(.member, 30, "large-keys=1")
             case .watcherSkippedAtCompaction: Self(.member, 100, "compactions=40,watches=6")
             case .watcherOutlivesCompaction, .deferredRevisionSkipped: Self(.member, 30)
             case .heldEventsExceedLimit: Self(.member, 30, "value-bytes=40000,watches=3")

@@ -106,7 +106,8 @@ extension RecoveredState {
 
 /// Compares the sums that the key index maintains with the current records.
 enum StatisticsAudit {
-    static func check(_ node: Node, _ records: [KeyValue]) throws(SimulationFailure) {
+    static func check(_ node: Node, _ records: [KeyValue], _ model: KeyValueModel) throws(SimulationFailure) {
+        try checkRecentWrites(node, model)
         // Without recent writes, the empty prefix uses the sums of the whole index. A key as a prefix uses single
         // entries.
         let statistics = node.mvcc.statistics(since: node.mvcc.currentRevision, milliseconds: 1)
@@ -121,6 +122,15 @@ enum StatisticsAudit {
                     "the prefix \(prefix) has \(expected.count) keys and \(byteCount) bytes, but \(node.memberID) reports \(usage)"
                 )
             }
+        }
+    }
+
+    private static func checkRecentWrites(_ node: Node, _ model: KeyValueModel) throws(SimulationFailure) {
+        let since = max(1, model.compactedRevision)
+        let expected = (since..<model.revision).reduce(0) { $0 + model.changes(at: $1 + 1).count }
+        let usage = node.mvcc.statistics(since: since, milliseconds: 1).prefixes(PrefixesRequest()).total
+        guard usage?.recentWrites == Int64(expected) else {
+            throw SimulationFailure("\(node.memberID) does not report \(expected) writes after revision \(since)")
         }
     }
 }

@@ -159,7 +159,7 @@ extension ClusterSimulation {
         guard member.node.applier.leases.leaseCount == 0 else {
             throw SimulationFailure("leases are left at \(host.name): \(member.node.applier.leases.leaseIDs)")
         }
-        try StatisticsAudit.check(member.node, state.records)
+        try StatisticsAudit.check(member.node, state.records, committed.model)
         try checkUsers(member, host)
         try states.compare(member.node)
         let hash = try member.hashNow(revision: state.revision)

@@ -1,4 +1,5 @@
 internal import Environment
+internal import MVCC
 internal import Node
 internal import Primitives
 internal import SimulatedPlatform
@@ -18,6 +19,7 @@ internal import SimulatedPlatform
 ///   missing backend file                            its entries are missing in the log   start fails or data is intact
 ///   flipped bit in page checksums, or no such file  own checksum; they are recomputed    normal start
 ///   flipped bit in a .snap file, or no such file    the file is not needed               normal start
+///   flipped bit in the index file                   own checksum; the index is rebuilt   normal start
 /// ```
 /// Damage that a single machine cannot detect is not included: a last log write that is lost without a trace, and a
 /// changed value whose page checksum is lost too. `ClusterSimulation.spoilValue` simulates the latter; the comparison
@@ -27,6 +29,7 @@ package enum DiskDamage: String, CaseIterable, Sendable {
     case pageBit, pageLost, pageMisdirected, bothMetas, newestMeta, storeLost
     case checksumBit, checksumsLost
     case snapshotBit, snapshotLost
+    case indexBit
 
     enum Expectation {
         /// The member must not start.
@@ -88,6 +91,7 @@ struct DamagedDisk {
         case .checksumsLost: return lose(checksumsPath, kind)
         case .snapshotBit: return aSnapshot.flatMap { flipBit(of: $0, kind) }
         case .snapshotLost: return aSnapshot.flatMap { lose($0, kind) }
+        case .indexBit: return flipBit(of: IndexFile.path(of: settings.storePath), kind)
         }
     }
 
