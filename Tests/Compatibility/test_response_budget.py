@@ -25,6 +25,14 @@ MARK = {"request_put": {"key": b"mark", "value": b"1"}}
 USED = "martlet_response_budget_used_bytes"
 
 
+def memory_growth(server):
+    """Returns a function that returns the growth of the peak memory since now, in MB."""
+    with open(f"/proc/{server.process.pid}/clear_refs", "w", encoding="ascii") as file:
+        file.write("5")  # resets VmHWM
+    before = server.memory("VmHWM")
+    return lambda: (server.memory("VmHWM") - before) // MB
+
+
 @contextlib.contextmanager
 def filled(value_size, prefix=()):
     """Yields a server with 8 MB of values, its client, and a function that returns the growth of its peak memory in MB."""
@@ -36,10 +44,7 @@ def filled(value_size, prefix=()):
         for start in range(0, len(puts), step):
             client.call("KV/Txn", success=puts[start:start + step])
         client.call("KV/Range", **ALL_KEYS)
-        with open(f"/proc/{server.process.pid}/clear_refs", "w", encoding="ascii") as file:
-            file.write("5")  # resets VmHWM
-        before = server.memory("VmHWM")
-        yield server, client, lambda: (server.memory("VmHWM") - before) // MB
+        yield server, client, memory_growth(server)
         assert wait_until(lambda: server.metric(USED) == 0), server.metric(USED)
 
 
@@ -76,6 +81,39 @@ def test_a_write_whose_response_cannot_be_estimated_reports_its_execution(kind):
         reads = ranges(100, min_mod_revision=1) if kind == "filters" else single
         assert "code 8: etcdserver: request was executed" in client.rejection("KV/Txn", success=[MARK] + reads, timeout=120)
         assert client.call("KV/Range", key=b"mark")["count"] == 1 and growth() < 330
+
+
+def test_the_sorts_of_a_write_do_not_count_as_its_response():
+    """Each range sorts all values, and returns the smallest."""
+    with filled(8000) as (_, client, growth):
+        responses = client.call("KV/Txn", success=[MARK] + ranges(40, limit=1, sort_order=1, sort_target=4), timeout=120)["responses"]
+        assert [len(response["response_range"]["kvs"]) for response in responses[1:]] == [1] * 40 and growth() < 60
+
+
+def test_deleted_records_do_not_count_as_a_response():
+    with filled(8000) as (_, client, _):
+        responses = client.call("KV/Txn", success=[{"request_delete_range": ALL_KEYS}] + ranges(100))["responses"]
+        assert not any(response["response_range"].get("kvs") for response in responses[1:])
+
+
+@pytest.mark.parametrize("kind", ["sort", "deletion"])
+def test_one_write_of_many_keys_with_little_memory(kind):
+    server = Server(flags=["--max-txn-ops", "10000"])
+    server.command[:0] = WITH_LITTLE_MEMORY
+    puts = encode("etcdserverpb.TxnRequest", {"success": [{"request_put": {"key": b"kXX%04d" % number}} for number in range(10_000)]})
+    with server, server.client() as client:
+        for number in range(70):
+            assert client.unary("/etcdserverpb.KV/Txn", puts.replace(b"XX", b"%02d" % number), timeout=60)[0] == 0
+        if kind == "deletion":
+            assert "code 8: etcdserver: request deletes too many keys" in client.rejection("KV/DeleteRange", timeout=60, **ALL_KEYS)
+            assert client.call("KV/DeleteRange", key=b"k", range_end=b"k10", timeout=60)["deleted"] == 100_000
+            return
+        client.call("KV/Txn", compare=[{"target": 3, **ALL_KEYS}], timeout=60)  # reads all values, whose pages count as memory
+        growth = memory_growth(server)
+        for fields, key in ({"sort_order": 2}, b"k699999"), ({"sort_order": 1, "sort_target": 4}, b"k000000"):
+            responses = client.call("KV/Txn", success=[MARK] + ranges(1, limit=1, keys_only=True, **fields), timeout=60)["responses"]
+            assert responses[1]["response_range"]["kvs"][0]["key"] == key
+        assert growth() < 40
 
 
 def test_a_transaction_through_the_gateway_is_limited():

@@ -21,6 +21,38 @@ import Testing
         return allocated_byte_count() - before
     }
 
+    /// Most values are equal, so the order of the keys must survive the dropping of candidates.
+    @Test(arguments: [SortTarget.key, .version, .mod, .value], [SortOrder.ascend, .descend])
+    func aLimitBoundsTheCandidatesAndKeepsTheResult(target: SortTarget, order: SortOrder) throws {
+        let bench = try Bench()
+        for number in 0..<300 { try bench.put("\(number * 7 % 290)", "\(number % 97)") }
+        var request = RangeRequest(key: [0], rangeEnd: [0])
+        (request.sortTarget, request.sortOrder) = (target, order)
+        let all = try bench.range(request).kvs
+        request.limit = 15
+        var cursor = try bench.mvcc.openRange(request)
+        while try !bench.mvcc.step(&cursor, budget: RangeBudget(byteCount: .max, keyCount: 20)) {
+            let count = cursor.candidates.count
+            #expect(count <= 31)
+        }
+        let response = try RangeResponse(response: cursor.response)
+        #expect(response.kvs == Array(all.prefix(15)) && response.more && response.count == 290)
+    }
+
+    @Test func theCandidatesOfAWriteMustFitIntoItsAllowance() throws {
+        let bench = try Bench()
+        for number in 0..<8 { try bench.put("\(number)", String(repeating: "v", count: 100_000)) }
+        var request = RangeRequest(key: [0], rangeEnd: [0])
+        (request.sortTarget, request.sortOrder, request.keysOnly) = (.value, .ascend, true)
+        for limit in [Int64(0), 1] {
+            request.limit = limit
+            var records = RecordAllowance.bytes(400_000)
+            let body = try bench.mvcc.range(request, current: bench.mvcc.currentRevision, &records)
+            let fits = records.spend(0)
+            #expect(fits == (limit == 1) && fits != body.isEmpty)
+        }
+    }
+
     @Test func takingACandidateDoesNotCopyItsBatch() throws {
         let small = try allocatedByteCount(candidateCount: 200)
         #expect(try allocatedByteCount(candidateCount: 1600) < 12 * small + 10_000)

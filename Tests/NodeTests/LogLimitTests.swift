@@ -208,6 +208,32 @@ import Testing
         }
     }
 
+    @Test func theDeletionsOfABranchShareTheLimitOfKeys() throws {
+        var settings = TestMember.settings
+        settings.maxDeletedKeyCount = 3
+        let member = try TestMember.ready(settings: settings)
+        for key in ["a1", "a2", "b1", "b2"] { member.put(key) }
+        func deletion(of prefix: String) -> RequestOp {
+            var (deletion, operation) = (DeleteRangeRequest(), RequestOp())
+            (deletion.key, deletion.rangeEnd) = (Bytes(text: prefix), Bytes(text: prefix + "z"))
+            deletion.prevKv = true
+            operation.request = .deleteRange(deletion)
+            return operation
+        }
+        func result(of txn: TxnRequest) -> Result<Int64, EtcdError>? {
+            let token = member.token()
+            member.node.clientProposals.propose(.txn(txn), as: Proposal(.txn, txn), from: .anonymous, token)
+            member.settle()
+            return member.reply(to: token)?.map(\.revision)
+        }
+        member.settle()
+        var txn = TxnRequest()
+        txn.success = [deletion(of: "a"), deletion(of: "b")]
+        #expect(result(of: txn) == .failure(.deletionTooLarge) && member.node.mvcc.keyCount == 4)
+        txn.failure = [txn.success.removeLast()]
+        #expect(result(of: txn) == .success(6) && member.node.mvcc.keyCount == 2)
+    }
+
     /// Proposes a transaction that rewrites one value.
     private func rewrite(at member: TestMember) -> RequestToken {
         var (put, operation, txn) = (PutRequest(), RequestOp(), TxnRequest())

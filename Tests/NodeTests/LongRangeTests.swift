@@ -241,10 +241,11 @@ import Testing
 
     @Test(arguments: [false, true]) func keysThatAreCollectedForSortingUseTheBudget(byValue: Bool) throws {
         let member = try member()
-        _ = list(member) { ($0.sortTarget, $0.sortOrder, $0.limit) = (byValue ? .value : .mod, .descend, 1) }
+        _ = list(member) { ($0.sortTarget, $0.sortOrder) = (byValue ? .value : .mod, .descend) }
         let before = member.node.responses.usedByteCount
         member.runReader()
-        #expect(member.node.responses.usedByteCount == before + 16 * (byValue ? 56 + 18 : 56), "a record has 18 bytes")
+        // A record has 18 bytes, and its allocation 48 more.
+        #expect(member.node.responses.usedByteCount == before + 16 * (byValue ? 56 + 18 + 48 : 56))
     }
 
     /// Returns a member whose budget holds two lists that are being sent, and their tokens.

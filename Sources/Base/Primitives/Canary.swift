@@ -167,6 +167,8 @@
     case admissionKeepsCharges
     /// A member accepts proposals of clients, however much memory the pending proposals use.
     case proposalsExceedLimit
+    /// A member proposes a deletion of any number of keys.
+    case deletionsExceedLimit
     /// Any number of calls wait for a lock, however long its name is.
     case waitingLocksExceedLimit
     /// Any number of requests wait for the NOSPACE alarm, although their calls were cancelled.

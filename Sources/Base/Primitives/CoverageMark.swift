@@ -209,6 +209,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case unadmittedRequestRejected
     /// A request above the quota was rejected at once, because too many others waited for the alarm.
     case quotaRejectedBeforeAlarm
+    /// A deletion was rejected, because its keys would need too much memory.
+    case largeDeletionRejected
     /// A response was rejected, because it alone would need too much memory.
     case responseTooLarge
     /// A response was rejected, because others had used up the budget.

@@ -56,6 +56,9 @@ extension EtcdError {
     package static let responseOmitted = EtcdError(
         .resourceExhausted, "etcdserver: request was executed, but its response is too large")
     package static let unreadResponses = EtcdError(.resourceExhausted, "grpc: too many unread responses")
+    /// The rejection of a deletion that would exhaust the memory. etcd has no such limit.
+    package static let deletionTooLarge = EtcdError(
+        .resourceExhausted, "etcdserver: request deletes too many keys for the memory; delete smaller ranges")
     package static let rootUserNotExist = EtcdError(.failedPrecondition, "etcdserver: root user does not exist")
     package static let rootRoleNotExist = EtcdError(
         .failedPrecondition, "etcdserver: root user does not have root role")

@@ -107,9 +107,15 @@ extension MVCCStore {
     }
 
     /// Estimates the length in bytes of the records that a range reads, from the current keys. A single key counts as
-    /// nothing. A sorted range also needs memory for each key, whatever its limit.
+    /// nothing. A sorted range also has a cost for each key, whatever its limit.
     package func estimatedByteCount(of request: RangeRequest) -> Int {
-        if request.rangeEnd.isEmpty || request.countOnly { return 0 }
+        let estimate = estimatedByteCounts(of: request)
+        return estimate.returned + estimate.sorted
+    }
+
+    /// Divides `estimatedByteCount` into the records of the response, and the bytes that only sorting reads.
+    func estimatedByteCounts(of request: RangeRequest) -> (returned: Int, sorted: Int) {
+        if request.rangeEnd.isEmpty || request.countOnly { return (0, 0) }
         let range = KeyRange(request)
         var byteCount = 0
         index.root.cover(from: range.lower, to: range.upper) { subtree in
@@ -120,10 +126,9 @@ extension MVCCStore {
         }
         let count = index.liveCount(from: range.lower, to: range.upper)
         let sortedByteCount = RangeOrder(request) == nil ? 0 : count * MemoryLayout<RangeCandidate>.stride
-        guard request.limit > 0, request.sortTarget != .value, request.limit < count else {
-            return byteCount + sortedByteCount
-        }
-        return byteCount / count * Int(request.limit) + sortedByteCount
+        guard request.limit > 0, request.limit < count else { return (byteCount, sortedByteCount) }
+        let returned = byteCount / count * Int(request.limit)
+        return (returned, sortedByteCount + (request.sortTarget == .value ? byteCount - returned : 0))
     }
 }
 

@@ -64,21 +64,37 @@ extension MVCCStore {
     }
 
     /// Estimates the bytes of the records that a transaction would return now. Single keys, and ranges whose size the
-    /// index does not know, count as empty.
+    /// index does not know, count as empty. This includes all ranges after the deletion of a range.
     package func estimatedRecordByteCount(of request: TxnRequest) throws(MVCCError) -> Int {
         let countsBefore = counts
         defer { counts = countsBefore }
         var byteCount = 0
+        var hasDeletedRange = false
         try visitOperations(request, try decide(request)) { operation in
             switch operation {
-            case .range(let range) where range.revision == 0 && !range.keysOnly && !range.hasFilter:
-                byteCount += estimatedByteCount(of: range)
-            case .deleteRange(let deletion) where deletion.prevKv:
+            case .range(let range) where range.revision == 0 && !range.keysOnly && !range.hasFilter && !hasDeletedRange:
+                byteCount += estimatedByteCounts(of: range).returned
+            case .deleteRange(let deletion) where !deletion.rangeEnd.isEmpty:
+                hasDeletedRange = true
+                guard deletion.prevKv else { break }
                 byteCount += estimatedByteCount(of: RangeRequest(key: deletion.key, rangeEnd: deletion.rangeEnd))
             default: break
             }
         }
         return byteCount
+    }
+
+    /// Returns the number of current keys in the ranges that an operation deletes; for a transaction, in its larger
+    /// branch. Single keys do not count.
+    package func deletedKeyCount(of operation: RequestOp.Request?) -> Int {
+        func sum(_ operations: [RequestOp]) -> Int { operations.reduce(0) { $0 + deletedKeyCount(of: $1.request) } }
+        switch operation {
+        case .deleteRange(let deletion) where !deletion.rangeEnd.isEmpty:
+            let range = KeyRange(key: deletion.key, rangeEnd: deletion.rangeEnd)
+            return index.liveCount(from: range.lower, to: range.upper)
+        case .txn(let request): return max(sum(request.success), sum(request.failure))
+        default: return 0
+        }
     }
 
     /// Returns the length in bytes of a key's current record; 0 if it has none.

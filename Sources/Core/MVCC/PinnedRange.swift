@@ -93,8 +93,12 @@ extension MVCCStore {
     func range(_ request: RangeRequest, current: Int64, _ records: inout RecordAllowance) throws(MVCCError) -> Bytes {
         guard case .bytes(let byteCount) = records else { return [] }
         var cursor = try openRange(request, current: current)
-        let isDone = try step(&cursor, budget: RangeBudget(byteCount: byteCount, keyCount: .max))
-        if !isDone { records = .exceeded }
+        while try !step(&cursor, budget: .slice) {
+            guard cursor.memoryByteCount <= byteCount else {
+                records = .exceeded
+                return []
+            }
+        }
         return records.spend(cursor.bodyByteCount) ? cursor.response.body : []
     }
 

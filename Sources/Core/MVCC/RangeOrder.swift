@@ -40,6 +40,13 @@ struct RangeCandidate: Sendable {
     var record: Bytes = []
     var value = 0..<0
 
+    /// Memory in bytes that an array and the allocator need in addition to the contents.
+    private static let allocationByteCount = 48
+
+    var memoryByteCount: Int {
+        MemoryLayout<Self>.stride + (record.isEmpty ? 0 : record.count + Self.allocationByteCount)
+    }
+
     static func compareValues(_ left: RangeCandidate, _ right: RangeCandidate) -> Int {
         unsafe left.record.withUnsafeBytes { one in
             unsafe right.record.withUnsafeBytes { other in
@@ -140,10 +147,8 @@ struct SortedRuns: Sendable {
     /// Invariant: no run is empty. During merging, this is a binary heap ordered by the runs' heads.
     private var runs: [Run] = []
     private(set) var count = 0
-    private var recordByteCount = 0
-
     /// Memory in bytes of the remaining candidates and their records.
-    var memoryByteCount: Int { count * MemoryLayout<RangeCandidate>.stride + recordByteCount }
+    private(set) var memoryByteCount = 0
 
     /// Adds a batch.
     ///
@@ -151,8 +156,20 @@ struct SortedRuns: Sendable {
     mutating func add(_ batch: [RangeCandidate], order: RangeOrder) {
         guard !batch.isEmpty else { return }
         count += batch.count
-        for candidate in batch { recordByteCount += candidate.record.count }
+        for candidate in batch { memoryByteCount += candidate.memoryByteCount }
         runs.append(Run(candidates: batch.sorted { order.precedes($0, $1) }))
+    }
+
+    /// Drops the candidates beyond a limit once they are the majority, so that each pays for one step of the merge.
+    ///
+    /// - Precondition: `beginMerge` has not been called.
+    mutating func trim(to limit: Int, order: RangeOrder) {
+        guard count / 2 > limit else { return }
+        reached(.mvccCandidatesDropped)
+        beginMerge(order: order)
+        let kept = (0..<limit).compactMap { _ in take(order: order) }
+        self = SortedRuns()
+        add(kept, order: order)
     }
 
     /// Prepares for `take`.
@@ -166,7 +183,7 @@ struct SortedRuns: Sendable {
         let next = runs[0].next
         let candidate = runs[0].candidates[next]
         count -= 1
-        recordByteCount -= candidate.record.count
+        memoryByteCount -= candidate.memoryByteCount
         // Releases the record here, because the response holds a copy of it.
         runs[0].candidates[next].record = []
         runs[0].next += 1

@@ -102,7 +102,7 @@ extension RangeSource {
             cursor.passedCount += 1
             if cursor.matchedCount >= cursor.fetchCount { return cursor.totalCount == nil }
             if cursor.hasFilter, !(try admits(cursor, change, leaf.entries[position], &budget)) { return true }
-            let ordinal = cursor.candidates.count + batch.count
+            let ordinal = Int(cursor.matchedCount)
             let candidate = try candidate(change, leaf.entries[position], ordinal: ordinal, order, &budget)
             batchByteCount += candidate.record.count
             batch.append(candidate)
@@ -110,6 +110,7 @@ extension RangeSource {
             return !(cursor.matchedCount >= cursor.fetchCount && cursor.totalCount != nil)
         }
         cursor.candidates.add(batch, order: order)
+        if cursor.request.limit > 0 { cursor.candidates.trim(to: Int(cursor.request.limit), order: order) }
         guard isAtEnd else { return }
         cursor.candidates.beginMerge(order: order)
         cursor.phase = .emitting

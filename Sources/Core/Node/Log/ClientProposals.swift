@@ -99,6 +99,20 @@ package final class ClientProposals {
         return room < state.raft.log.pendingByteCount && mayHaveTooLargeChanges(operation) ? .tooManyRequests : nil
     }
 
+    /// Returns true if a permitted request exceeds `maxDeletedKeyCount`.
+    private func deletesTooManyKeys(_ operation: RaftOperation, _ sender: Sender) -> Bool {
+        let maxCount = state.settings.maxDeletedKeyCount
+        let request: RequestOp.Request
+        switch operation {
+        case .deleteRange(let deletion): request = .deleteRange(deletion)
+        case .txn(let txn): request = .txn(txn)
+        default: return false
+        }
+        // Counting must not cost time or reveal keys before the permissions are checked.
+        return state.mvcc.keyCount > maxCount && isPermitted(operation, sender)
+            && state.mvcc.deletedKeyCount(of: request) > maxCount
+    }
+
     private func isPermitted(_ operation: RaftOperation, _ sender: Sender) -> Bool {
         (try? state.check(.operation(operation), sender)) != nil
     }
@@ -114,6 +128,10 @@ package final class ClientProposals {
                 || proposals.pendingCount > Self.maxUncheckedCount
             {
                 try state.check(.operation(operation), sender)
+            }
+            if deletesTooManyKeys(operation, sender), !Canary.deletionsExceedLimit.isChosen {
+                reached(.largeDeletionRejected)
+                return .deletionTooLarge
             }
             guard let error = sizeRejection(of: operation), isPermitted(operation, sender) else { return nil }
             return error

@@ -103,7 +103,7 @@ package struct CanaryHunt: Sendable {
                 Self(.cluster, 10, "\(Self.manySnapshots),members=3,disks.damaged-snapshots=50,requests=2000")
             case .segmentsRemovedEarly: Self(.cluster, 10, Self.smallLogs)
             case .admissionKeepsCharges, .fullQueueRejectsAll, .spaceNeverCompacted, .spaceNeverDisarmed,
-                .responsesExceedBudget, .streamsExceedBudget, .unreadResponsesStay:
+                .responsesExceedBudget, .streamsExceedBudget, .unreadResponsesStay, .deletionsExceedLimit:
                 Self(.overload, 10)
             case .proposalsExceedLimit: Self(.overload, 3, "proposal-bytes=20000,capacity-bytes=400000,rounds=100")
             case .waitingLocksExceedLimit, .alarmKeepsAllRequests: Self(.overload, 5, Self.manyLocks)

@@ -8,6 +8,7 @@ internal import Primitives
 ///
 /// * Every successful list has all records.
 /// * A write that is rejected as too large is not executed.
+/// * The deletion of all records exceeds the limit of keys, and is rejected.
 /// * A modest client can list the records again soon after each burst.
 /// * Only a limited number of greedy lists overtake a list of the modest client.
 struct ReadFlood {
@@ -18,12 +19,13 @@ struct ReadFlood {
         case greedyRead
         /// A transaction that also writes its number to `markKey`.
         case greedyWrite
+        case greedyDeletion
     }
 
     /// Number of rounds from the start of one burst to the next, and of a burst.
     private static let periodRoundCount = 100
     private static let burstRoundCount = 20
-    private static let recordCount = 48
+    static let recordCount = 48
     /// Number of clients that start each burst with many lists. Four clients fill a queue to twice its limit.
     private static let listerCount = 4
     /// Maximum number of greedy lists that end while the modest list is pending. It can wait in three queues, and four
@@ -72,6 +74,7 @@ struct ReadFlood {
             start(.range, list, .modestList, member, client: "modest")
         }
         if round % Self.periodRoundCount == 0 { sendLists(member) }
+        if round % Self.periodRoundCount == Self.burstRoundCount { sendDeletions(member) }
         // Most streams stay open for more than a period.
         if round % (2 * Self.periodRoundCount) == 0 {
             for stream in exchange(&streams, with: []) { member.cancel(stream) }
@@ -94,6 +97,15 @@ struct ReadFlood {
         for client in 0..<Self.listerCount {
             for _ in 0..<listCount { start(.range, range, purpose, member, client: "lister \(client)") }
         }
+    }
+
+    private mutating func sendDeletions(_ member: SimulatedMember) {
+        var deletion = DeleteRangeRequest()
+        (deletion.key, deletion.rangeEnd) = (Self.firstKey, Self.endKey)
+        start(.deleteRange, deletion, .greedyDeletion, member)
+        var txn = TxnRequest()
+        txn.success = [operation(.deleteRange(deletion))]
+        start(.txn, txn, .greedyDeletion, member)
     }
 
     private mutating func sendGreedyRequest(_ member: SimulatedMember) {
@@ -163,6 +175,9 @@ struct ReadFlood {
             guard overtakingCount <= Self.maxOvertakingCount || !pending.values.contains(.modestList) else {
                 throw SimulationFailure("\(overtakingCount) lists of other clients have overtaken a list")
             }
+        case (.greedyDeletion, .success): throw SimulationFailure("a deletion exceeded the limit of keys")
+        case (.greedyDeletion, .failure(let error)) where [.deletionTooLarge, .overloaded, .noSpace].contains(error):
+            break
         case (_, .success), (.greedyWrite, .failure(.noSpace)), (.greedyRead, .failure(.compacted)): break
         case (.greedyWrite, .failure(.responseTooLarge)), (.greedyWrite, .failure(.overloaded)),
             (.greedyWrite, .failure(.tooManyRequests)):
