@@ -194,6 +194,8 @@
     case streamsExceedBudget
     /// Responses that a client does not read are never replaced, so they exclude those of other clients.
     case unreadResponsesStay
+    /// A write whose response does not fit reports that it was not executed.
+    case executedWritesRejected
     /// The view of a response with lent records is released before the response is sent.
     case lentViewsReleasedEarly
     /// The gateway does not report that a connection has accepted a message, so the stream stalls.

@@ -219,6 +219,8 @@ package final class Proposals: Component {
     /// Reports the result of a proposal to its waiter.
     func complete(_ waiter: Waiter, _ result: Result<EncodedResponse, EtcdError>) {
         switch waiter {
+        case .client(let token) where Canary.executedWritesRejected.isChosen && result == .failure(.responseOmitted):
+            state.reject(token, .responseTooLarge)
         case .client(let token): state.respond(token, result, isWrite: true)
         case .component(let completion, _): completion(result)
         }

@@ -115,6 +115,7 @@ package struct CanaryHunt: Sendable {
             case .earlyMessagesOutliveCalls: Self(.cluster, 20, "user-requests=1000,members=3")
             case .probesWaitForQuorum: Self(.cluster, 2)
             case .shutdownKeepsLeadership, .shutdownKeepsStreams, .shutdownSkipsCommit: Self(.cluster, 10)
+            case .executedWritesRejected: Self(.cluster, 5, "flood=60,requests=1000")
             case .shutdownWaitsForDisk:
                 Self(.cluster, 20, "faults.shutdown=60,faults.hung-disk=60,fault-nanoseconds=10000000000")
             case .snapshotsOutdated:

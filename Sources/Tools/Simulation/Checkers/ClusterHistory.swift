@@ -41,6 +41,9 @@ struct ClusterHistory {
 
     func isAwaited(_ token: CallNumber) -> Bool { pending[token] != nil }
 
+    /// Returns a pending request; nil if no client waits for it.
+    subscript(token: CallNumber) -> Pending? { pending[token] }
+
     /// The pending requests, ordered by token.
     var waiting: [Pending] { pending.values.sorted { $0.token.rawValue < $1.token.rawValue } }
 

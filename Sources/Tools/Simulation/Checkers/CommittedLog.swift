@@ -36,6 +36,11 @@ struct CommittedLog {
 
     var lastIndex: LogIndex { LogIndex(UInt64(entries.count)) }
 
+    /// Returns the operations of the entries after an index.
+    func operations(after index: LogIndex) -> [RaftOperation] {
+        entries.dropFirst(Int(index.rawValue)).compactMap(\.operation)
+    }
+
     /// An entry that was applied by a member for the first time.
     struct News {
         /// The operation in the entry; nil if it contains none, or if its sender lacks permissions.

@@ -31,6 +31,8 @@ struct WatchClients {
         /// Probability, in percent, that the client reads when it is selected.
         let readPercent: Int
         var isReady = false
+        /// True if the member has ended the stream.
+        var isEnded = false
         /// Watch creation requests without a response, in order.
         var pendingCall: [WatchCreateRequest] = []
         var watches: [Int64: Watched] = [:]
@@ -73,6 +75,7 @@ struct WatchClients {
     /// - Returns: A description of the action, or `idle` if there was none. Most descriptions are empty if `isQuiet`.
     mutating func act(on member: SimulatedMember, takeToken: () -> CallNumber) throws(SimulationFailure) -> String {
         updateReadiness(member)
+        if let action = resumeEnded(at: member, takeToken: takeToken) { return action }
         if clients.isEmpty || (clients.count < settings.watchClientCount && entropy.below(20) == 0) {
             return open(member, takeToken(), [request()])
         }
@@ -161,6 +164,18 @@ struct WatchClients {
         request.watchID = id
         member.send(WatchRequest(.cancel(request)), on: clients[index].stream)
         return words("watch cancel \(clients[index].stream.rawValue) \(id)")
+    }
+
+    /// Handles a stream that the member has ended. Its client resumes the watches. Returns false for other streams.
+    mutating func ended(_ stream: CallNumber) -> Bool {
+        guard let index = clients.firstIndex(where: { $0.stream == stream }) else { return false }
+        clients[index].isEnded = true
+        return true
+    }
+
+    /// Lets one client with an ended stream open a new one. Returns a description; nil if no stream has ended.
+    mutating func resumeEnded(at member: SimulatedMember, takeToken: () -> CallNumber) -> String? {
+        clients.firstIndex(where: \.isEnded).map { leave($0, member, takeToken()) }
     }
 
     // MARK: Reading
@@ -287,7 +302,10 @@ struct WatchClients {
     /// Reads all available messages.
     mutating func drain(_ member: SimulatedMember) throws(SimulationFailure) {
         for index in clients.indices {
-            while clients[index].isReady { _ = try read(index, member) }
+            while clients[index].isReady {
+                member.finishReading()
+                _ = try read(index, member)
+            }
         }
     }
 

@@ -25,6 +25,20 @@ extension Workload {
         return request
     }
 
+    /// Returns a list of all keys, or a transaction with many such lists, which may also write.
+    mutating func lists(_ model: KeyValueModel) -> WorkloadRequest {
+        var range = RangeRequest()
+        (range.key, range.rangeEnd) = ([0], [0])
+        if entropy.below(3) == 0 { return .range(range) }
+        // The index cannot estimate the size of a range with a filter.
+        range.minModRevision = Int64(entropy.below(2))
+        if entropy.below(4) == 0 { range.sortTarget = .value }
+        var request = TxnRequest()
+        request.success = Array(repeating: operation(.range(range)), count: 1 + entropy.below(12))
+        if entropy.below(2) == 0 { request.success.append(operation(.put(put(of: key(), model)))) }
+        return .txn(request)
+    }
+
     private mutating func currentRange(_ model: KeyValueModel) -> RequestOp {
         var range = range(model)
         range.revision = 0

@@ -68,6 +68,10 @@ package struct ClusterSettings: Equatable, Sendable {
     package var quotaByteCount = 0
     /// Number of revisions that members keep when they manage their space themselves; 0 if only the operator does.
     package var spaceRetention = 0
+    /// Number of requests in a flood; 0 for no floods. The members then have the server's limits, which no run reaches.
+    package var floodCount = 0
+    /// Capacity of `Admission` in a run with floods, in bytes.
+    package var capacityByteCount = 200_000
     package var frontEndCount = 1
     /// 1 if the founders discover each other in a registry; 0 if their flags list them.
     package var usesRegistry = 0
@@ -135,6 +139,10 @@ package struct ClusterSettings: Equatable, Sendable {
             commitByteCount = 100 + entropy.below(1000)
             pendingLogByteCount = 2000 + entropy.below(10_000)
         }
+        if entropy.below(4) == 0 {
+            floodCount = 20 + entropy.below(100)
+            capacityByteCount = 50_000 + entropy.below(500_000)
+        }
     }
 
     /// Draws the settings that were added later. They are drawn after the others so that existing seeds change little.
@@ -192,8 +200,34 @@ package struct ClusterSettings: Equatable, Sendable {
         member.mix.compact = 1
     }
 
+    /// The settings of the clients' requests.
+    var workload: SimulationSettings {
+        var workload = member
+        workload.avoidsEmptyRanges = userRequestCount > 0
+        // Rare long values would need a budget that a flood does not fill. Only they fill a quota.
+        if floodCount > 0, quotaByteCount == 0 {
+            workload.greatestValueByteCount = min(200, member.greatestValueByteCount)
+        }
+        return workload
+    }
+
+    /// Lowers the limits so that a flood reaches them. A list of all keys and the events of a revision still fit,
+    /// even through the gateway.
+    private func lowerLimits(_ settings: inout NodeSettings) {
+        let byteCount = 8000 + (24 + 2 * member.keyCount) * (100 + workload.greatestValueByteCount)
+        settings.responses.maxByteCount = byteCount
+        settings.responses.pacedByteCount = byteCount / 4
+        settings.responses.amplifiedByteCount = byteCount / 4
+        settings.responses.minByteCount = 200
+        settings.responses.readNanoseconds = 500_000_000
+        settings.responses.loanNanoseconds = 2_000_000_000
+        // A snapshot is admitted by chunks. With this size, each is one message, as `UnreadMessages` assumes.
+        settings.snapshotChunkByteCount = 16 << 10
+    }
+
     func nodeSettings() -> NodeSettings {
         var settings = member.nodeSettings()
+        if floodCount > 0 { lowerLimits(&settings) }
         settings.heartbeatIntervalNanoseconds = heartbeatNanoseconds
         settings.electionTimeoutNanoseconds = electionNanoseconds
         settings.snapshotCatchUpEntryCount = catchUpEntryCount

@@ -35,23 +35,22 @@ extension ClusterSimulation {
             let pendingCall = ClusterHistory.Pending(
                 token: token, client: client, host: index, request: request(of: client, to: index), call: now,
                 deadline: now + patience(), sender: users.sender(ofClient: client), start: logStart(at: index))
-            clients.requested(pendingCall)
-            trace.add(
-                "call", [now, token.rawValue, UInt64(index)],
-                "\(token.rawValue) \(hosts[index].name) \(pendingCall.request)")
-            if hosts[index].isPaused(at: now) {
-                hosts[index].held.append(.request(pendingCall))
-            } else {
-                try deliver(pendingCall)
-            }
-            return
+            return try start(pendingCall)
         }
         nextRequestTimes[client] = now + 10_000_000
     }
 
+    /// Records a request, and sends it to its member.
+    func start(_ pendingCall: ClusterHistory.Pending) throws(SimulationFailure) {
+        let (number, host) = (pendingCall.token.rawValue, hosts[pendingCall.host])
+        clients.requested(pendingCall)
+        trace.add("call", [now, number, UInt64(pendingCall.host)], "\(number) \(host.name) \(pendingCall.request)")
+        if host.isPaused(at: now) { host.held.append(.request(pendingCall)) } else { try deliver(pendingCall) }
+    }
+
     /// Returns the timeout of a request. Some are very short, so that the client cancels the request while it is
     /// processed.
-    private func patience() -> UInt64 {
+    func patience() -> UInt64 {
         choices.below(100) < settings.cancelPercent
             ? UInt64(choices.below(50)) * 1_000_000 : settings.patienceNanoseconds
     }
@@ -86,7 +85,7 @@ extension ClusterSimulation {
         try drain(pendingCall.host)
     }
 
-    private func requestHash(_ index: Int, _ token: CallNumber) throws(SimulationFailure) {
+    func requestHash(_ index: Int, _ token: CallNumber) throws(SimulationFailure) {
         guard !hosts[index].isPaused(at: now), let member = hosts[index].member else { return }
         trace.add("hash", [now, token.rawValue, UInt64(index)], "\(token.rawValue) \(hosts[index].name)")
         purposes[token] = .hash
@@ -125,7 +124,7 @@ extension ClusterSimulation {
         throw SimulationFailure("lease \(response.id) has keys that it did not have since revision \(leastRevision)")
     }
 
-    private func maintain(_ index: Int, _ token: CallNumber) throws(SimulationFailure) {
+    func maintain(_ index: Int, _ token: CallNumber) throws(SimulationFailure) {
         guard !hosts[index].isPaused(at: now), let member = hosts[index].member else { return }
         hosts[index].wake(now: now)
         if choices.below(4) == 0 {
@@ -165,6 +164,8 @@ extension ClusterSimulation {
         _ token: CallNumber, _ result: Result<EncodedResponse, EtcdError>, _ host: SimulatedHost
     ) throws(SimulationFailure) {
         trace.add("result", [now, token.rawValue, Self.hash(of: result)], "\(token.rawValue) \(host.name) \(result)")
+        var result = result
+        if case .failure(let error) = result { result = .failure(try checkLimit(error, token)) }
         // A member with a damaged disk may fail a request, and one that shuts down rejects and ends calls. The client
         // then treats the outcome as unknown.
         if case .failure(let error) = result,

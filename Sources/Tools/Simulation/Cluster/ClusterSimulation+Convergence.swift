@@ -25,6 +25,11 @@ extension ClusterSimulation {
         for host in hosts { repair(host) }
         connect()
         try awaitStability("reach a stable state")
+        // The errors of limits must end with the floods.
+        if settings.floodCount > 0 {
+            try requireResponses(hosts.filter { !$0.isRemoved })
+            try awaitStability("complete a write after the floods")
+        }
         try readEverywhere()
         try awaitStability("complete the last reads")
         try requireValidTokens()
@@ -84,6 +89,7 @@ extension ClusterSimulation {
                 return "\(host.name) has entries up to \(last), applied are \(committed.lastIndex)"
             }
             guard !member.node.mvcc.hasPendingCompaction else { return "\(host.name) compacts" }
+            guard !member.transport.isSendingSnapshot else { return "\(host.name) sends a snapshot to a client" }
         }
         let leaders = running.count { $0.member?.node.state.raft.role == .leader }
         return leaders == 1 ? nil : "\(leaders) lead"
@@ -116,6 +122,7 @@ extension ClusterSimulation {
             guard let member = host.member else { continue }
             try check(member, host)
             try checkWatches(at: index)
+            try member.checkLimitsAreUnused()
         }
         // The responses were already checked when they arrived. If the history is recorded, the checker for histories
         // of real processes must come to the same result.
@@ -186,9 +193,11 @@ extension ClusterSimulation {
                 member.step()
                 updateReadiness(member)
                 try watches[position].clients.drain(member)
+                for (token, result) in try member.takeResults() { try handleResult(token, result, hosts[index]) }
                 updateReadiness(member)
             } while member.node.watches.hasWork
-                || !watches[position].clients.isDry || member.finishHistoryJob()
+                || !watches[position].clients.isDry || member.finishHistoryJob() || member.finishReading()
+                || watches[position].clients.resumeEnded(at: member, takeToken: takeToken) != nil
             try watches[position].clients.conclude()
         }
     }

@@ -114,7 +114,7 @@ extension ClusterSimulation {
     }
 
     /// Requests a read of all keys from each voter, and a write from one of them.
-    private func requireResponses(_ core: [SimulatedHost]) throws(SimulationFailure) {
+    func requireResponses(_ core: [SimulatedHost]) throws(SimulationFailure) {
         for host in core where host.member?.node.isLearner == false {
             var range = RangeRequest()
             (range.key, range.rangeEnd) = ([0], [0])

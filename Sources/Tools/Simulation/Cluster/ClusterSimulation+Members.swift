@@ -27,9 +27,7 @@ extension ClusterSimulation {
         trace.add("start", [now], host.name)
         if Canary.storesOutdated.isChosen { host.restoreStore(nodeSettings(of: host).storePath) }
         do throws(NodeError) {
-            let gateway = SimulatedGateway.Share(
-                percent: settings.member.gatewayPercent, includesCertificates: settings.userRequestCount == 0)
-            try host.start(nodeSettings(of: host), frontEndCount: settings.frontEndCount, gateway: gateway, now: now)
+            try host.start(nodeSettings(of: host), of: settings, now: now)
         } catch {
             return try rejected(host, error)
         }
@@ -63,7 +61,12 @@ extension ClusterSimulation {
         for item in held {
             switch item {
             case .arrival(let arrival): try arrive(arrival)
-            case .request(let pendingCall): try deliver(pendingCall)
+            case .request(let pendingCall):
+                try deliver(pendingCall)
+                // The cancellation of a client that gave up during the pause follows its request.
+                guard !clients.isAwaited(pendingCall.token) else { break }
+                cancel(pendingCall)
+                try drain(position)
             }
         }
     }

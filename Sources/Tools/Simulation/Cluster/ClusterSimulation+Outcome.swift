@@ -27,6 +27,8 @@ extension ClusterSimulation {
         package var tokenCount = 0
         /// Number of requests that were rejected because of their sender.
         package var denialCount = 0
+        /// Number of requests that a limit rejected in a run with floods.
+        package var limitedCount = 0
         /// Number of snapshots sent to members.
         package var installationCount = 0
         package var deliveredPacketCount = 0
@@ -59,6 +61,7 @@ extension ClusterSimulation {
             userChangeCount += other.userChangeCount
             tokenCount += other.tokenCount
             denialCount += other.denialCount
+            limitedCount += other.limitedCount
             installationCount += other.installationCount
             deliveredPacketCount += other.deliveredPacketCount
             alarmCount += other.alarmCount

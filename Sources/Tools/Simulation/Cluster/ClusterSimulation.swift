@@ -45,6 +45,7 @@ package final class ClusterSimulation {
     var users: UserClients
     /// Time of the next request of an administrator.
     var nextUserTime: UInt64 = 0
+    var nextFloodTime: UInt64 = 0
     var trace = SimulationTrace()
     var outcome = Outcome()
 
@@ -152,9 +153,7 @@ package final class ClusterSimulation {
         crashes = entropy.split()
         seeds = entropy.split()
         harm = SeededEntropy(seed: ~seed)
-        var workloadSettings = settings.member
-        workloadSettings.avoidsEmptyRanges = settings.userRequestCount > 0
-        workload = Workload(settings: workloadSettings, entropy: entropy.split())
+        workload = Workload(settings: settings.workload, entropy: entropy.split())
         network = SimulatedNetwork(settings: settings.network, entropy: entropy.split())
         installationFaults = entropy.split()
         locks = LockClients(maxCallCount: settings.lockCallCount, entropy: entropy.split())
@@ -290,6 +289,7 @@ package final class ClusterSimulation {
         case watch(Int)
         case lock
         case user
+        case flood
         case repair
         case fault
         case loss
@@ -311,6 +311,7 @@ package final class ClusterSimulation {
         case .watch(let index): try watch(index)
         case .lock: try useLocks()
         case .user: try administerUsers()
+        case .flood: try flood()
         case .repair: try repair()
         case .fault: try fall()
         case .loss: try reportLosses()
@@ -346,6 +347,7 @@ package final class ClusterSimulation {
         if isSendingRequests, settings.userRequestCount > 0, nextUserTime < time {
             (time, event) = (nextUserTime, .user)
         }
+        if isSendingRequests, settings.floodCount > 0, nextFloodTime < time { (time, event) = (nextFloodTime, .flood) }
         if isFaulty, settings.faultIntervalNanoseconds > 0, nextFault < time { (time, event) = (nextFault, .fault) }
         return time == .max ? nil : (time, event)
     }

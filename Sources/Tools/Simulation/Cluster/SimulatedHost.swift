@@ -1,4 +1,5 @@
 internal import Apply
+internal import ClientAPI
 internal import Environment
 internal import EtcdMessages
 internal import Node
@@ -38,6 +39,8 @@ final class SimulatedHost {
     /// Time until which the disk is slow, and the factor by which it is slower.
     var slowUntil: UInt64 = 0
     var slowness: UInt64 = 1
+    /// Time until which the clients read no large message.
+    var clientsStalledUntil: UInt64 = 0
     /// The queue whose next job does not end until the machine is reset or repaired, like a sync that never returns.
     var hungActor: SimulatedMember.Actor?
     /// True if the member was removed from the cluster. It does not return.
@@ -142,12 +145,15 @@ final class SimulatedHost {
     }
 
     /// Starts the member with the data on the disk.
-    func start(_ settings: NodeSettings, frontEndCount: Int, gateway: SimulatedGateway.Share, now: UInt64)
-        throws(NodeError)
-    {
+    func start(_ settings: NodeSettings, of cluster: ClusterSettings, now: UInt64) throws(NodeError) {
         setClock(now)
+        let gateway = SimulatedGateway.Share(
+            percent: cluster.member.gatewayPercent, includesCertificates: cluster.userRequestCount == 0)
+        var services = EtcdServicesSettings()
+        if cluster.floodCount > 0 { services.capacityByteCount = cluster.capacityByteCount }
         let member = try SimulatedMember(
-            disk: disk, clock: clock, settings: settings, frontEndCount: frontEndCount, gateway: gateway)
+            disk: disk, clock: clock, settings: settings, frontEndCount: cluster.frontEndCount, gateway: gateway,
+            services: services)
         self.member = member
         startCount += 1
         id = member.node.memberID
@@ -197,6 +203,7 @@ final class SimulatedHost {
     func repaired(now: UInt64) {
         pausedUntil = 0
         slowUntil = 0
+        clientsStalledUntil = 0
         hungActor = nil
         disk.removeFaults()
         disk.capacityByteCount = nil
@@ -373,6 +380,7 @@ final class SimulatedHost {
 
     private func latency(of actor: SimulatedMember.Actor, now: UInt64) -> UInt64 {
         if actor == hungActor { return Self.idle / 2 }
+        if actor == .clients, clientsStalledUntil > now { return clientsStalledUntil - now }
         let factor = slowUntil > now ? slowness : 1
         let most: UInt64 =
             switch actor {

@@ -53,6 +53,23 @@ extension SimulatedMember {
         guard node.watches.isWithinLimits else { throw SimulationFailure("events from history exceed their limit") }
     }
 
+    /// Lets the clients read all large messages. Returns false if there were none.
+    @discardableResult
+    func finishReading() -> Bool {
+        guard isRunnable(.clients) else { return false }
+        run(.clients)
+        return true
+    }
+
+    /// Checks that the requests of a run, which have all ended, have released their shares of the limits.
+    func checkLimitsAreUnused() throws(SimulationFailure) {
+        while finishReading() {}
+        let used = (
+            running: admission.runningCost, waiting: admission.waitingCount, unread: node.responses.usedByteCount
+        )
+        if used != (0, 0, 0) { throw SimulationFailure("\(node.memberID) is idle, but its limits count \(used)") }
+    }
+
     /// Returns the current record of a key, without a call; nil if it does not exist.
     func record(of key: Bytes) -> KeyValue? {
         var request = RangeRequest()

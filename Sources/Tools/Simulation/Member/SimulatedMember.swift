@@ -25,6 +25,7 @@ final class SimulatedMember {
     /// Only read, by checkers and for the choice of faults. All input passes through `replica`.
     let node: Node
     var lockCallCount: Int { replica.services.lockCallCount }
+    var admission: Admission { replica.services.admission }
     let transport: SimulatedTransport
     /// Nil if the transport calls the services directly.
     private let frontEnds: SimulatedFrontEnds?

@@ -152,6 +152,8 @@ final class SimulatedTransport: CallTransport {
     /// True if a stream without an end of its own is open.
     var hasEndlessStreams: Bool { openCalls.contains { self[$0]?.method.isEndless == true } }
 
+    var isSendingSnapshot: Bool { openCalls.contains { self[$0]?.method == .snapshot } }
+
     /// Passes all events to the member. Returns false if there were none.
     func deliver(to handler: some CallHandler) -> Bool {
         if events.isEmpty { return false }
