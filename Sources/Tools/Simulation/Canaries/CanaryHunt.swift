@@ -37,7 +37,7 @@ package struct CanaryHunt: Sendable {
     /// Lists that need several jobs wait in the node.
     private static let manyLists = "list-flood=40,slice-bytes=100,slice-keys=1,capacity-bytes=4000000,rounds=400"
     /// Bursts of locks often meet a new NOSPACE alarm.
-    private static let manyLocks = "lock-flood=50,reserve-percent=0,rounds=300"
+    private static let manyLocks = "lock-flood=50,reserve-percent=0,rounds=300,proposal-bytes=20000,quota-bytes=1500000"
     /// Slow disks fill the backend and then the log.
     private static let littleMemory = "commit-bytes=200,pending-log-bytes=2000,value-bytes=2000,faults.slow-disk=60"
     /// Leases change their keys while some members are behind.
