@@ -100,7 +100,7 @@ def test_deleted_records_do_not_count_as_a_response():
 def test_one_write_of_many_keys_with_little_memory(kind):
     server = Server(flags=["--max-txn-ops", "10000"])
     server.command[:0] = WITH_LITTLE_MEMORY
-    puts = encode("etcdserverpb.TxnRequest", {"success": [{"request_put": {"key": b"kXX%04d" % number}} for number in range(10_000)]})
+    puts = encode("etcdserverpb.TxnRequest", {"success": [{"request_put": {"key": b"kXX%030d" % number}} for number in range(10_000)]})
     with server, server.client() as client:
         for number in range(70):
             assert client.unary("/etcdserverpb.KV/Txn", puts.replace(b"XX", b"%02d" % number), timeout=60)[0] == 0
@@ -110,7 +110,7 @@ def test_one_write_of_many_keys_with_little_memory(kind):
             return
         client.call("KV/Txn", compare=[{"target": 3, **ALL_KEYS}], timeout=60)  # reads all values, whose pages count as memory
         growth = memory_growth(server)
-        for fields, key in ({"sort_order": 2}, b"k699999"), ({"sort_order": 1, "sort_target": 4}, b"k000000"):
+        for fields, key in ({"sort_order": 2}, b"k69%030d" % 9999), ({"sort_order": 1, "sort_target": 4}, b"k00%030d" % 0):
             responses = client.call("KV/Txn", success=[MARK] + ranges(1, limit=1, keys_only=True, **fields), timeout=60)["responses"]
             assert responses[1]["response_range"]["kvs"][0]["key"] == key
         assert growth() < 40

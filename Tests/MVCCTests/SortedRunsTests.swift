@@ -46,11 +46,22 @@ import Testing
         (request.sortTarget, request.sortOrder, request.keysOnly) = (.value, .ascend, true)
         for limit in [Int64(0), 1] {
             request.limit = limit
-            var records = RecordAllowance.bytes(400_000)
+            var records = RecordAllowance.bytes(200_000)
             let body = try bench.mvcc.range(request, current: bench.mvcc.currentRevision, &records)
             let fits = records.spend(0)
             #expect(fits == (limit == 1) && fits != body.isEmpty)
         }
+    }
+
+    @Test func theEstimateOfAWriteIncludesOnlyItsLargestSort() throws {
+        let bench = try Bench()
+        for number in 100..<200 { try bench.put("\(number)") }
+        var (request, operation) = (RangeRequest(key: [0], rangeEnd: [0]), RequestOp())
+        let recordByteCount = bench.mvcc.estimatedByteCount(of: request)
+        request.sortOrder = .descend
+        operation.request = .range(request)
+        let estimate = try bench.mvcc.estimatedRecordByteCount(of: TxnRequest([], [operation, operation]))
+        #expect(estimate == recordByteCount + 100 * 56 / 2)
     }
 
     @Test func takingACandidateDoesNotCopyItsBatch() throws {

@@ -208,9 +208,9 @@ import Testing
         }
     }
 
-    @Test func theDeletionsOfABranchShareTheLimitOfKeys() throws {
+    @Test func theDeletionsOfABranchShareTheirLimit() throws {
         var settings = TestMember.settings
-        settings.maxDeletedKeyCount = 3
+        settings.maxDeletionByteCount = 1000
         let member = try TestMember.ready(settings: settings)
         for key in ["a1", "a2", "b1", "b2"] { member.put(key) }
         func deletion(of prefix: String) -> RequestOp {
@@ -230,8 +230,14 @@ import Testing
         var txn = TxnRequest()
         txn.success = [deletion(of: "a"), deletion(of: "b")]
         #expect(result(of: txn) == .failure(.deletionTooLarge) && member.node.mvcc.keyCount == 4)
-        txn.failure = [txn.success.removeLast()]
+        // Neither the other branch nor a repetition counts.
+        txn.failure = txn.success
+        txn.success = [deletion(of: "a1"), deletion(of: "a"), deletion(of: "a2"), deletion(of: "a")]
         #expect(result(of: txn) == .success(6) && member.node.mvcc.keyCount == 2)
+        member.put("b" + String(repeating: "3", count: 100))
+        member.settle()
+        txn.success = [deletion(of: "b")]
+        #expect(result(of: txn) == .failure(.deletionTooLarge), "three short keys would fit")
     }
 
     /// Proposes a transaction that rewrites one value.

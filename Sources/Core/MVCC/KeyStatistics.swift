@@ -108,14 +108,10 @@ extension MVCCStore {
 
     /// Estimates the length in bytes of the records that a range reads, from the current keys. A single key counts as
     /// nothing. A sorted range also has a cost for each key, whatever its limit.
-    package func estimatedByteCount(of request: RangeRequest) -> Int {
-        let estimate = estimatedByteCounts(of: request)
-        return estimate.returned + estimate.sorted
-    }
+    package func estimatedByteCount(of request: RangeRequest) -> Int { estimate(of: request).readByteCount }
 
-    /// Divides `estimatedByteCount` into the records of the response, and the bytes that only sorting reads.
-    func estimatedByteCounts(of request: RangeRequest) -> (returned: Int, sorted: Int) {
-        if request.rangeEnd.isEmpty || request.countOnly { return (0, 0) }
+    func estimate(of request: RangeRequest) -> RangeEstimate {
+        if request.rangeEnd.isEmpty || request.countOnly { return RangeEstimate() }
         let range = KeyRange(request)
         var byteCount = 0
         index.root.cover(from: range.lower, to: range.upper) { subtree in
@@ -124,11 +120,52 @@ extension MVCCStore {
         } entry: {
             byteCount += $0.liveByteCount
         }
-        let count = index.liveCount(from: range.lower, to: range.upper)
-        let sortedByteCount = RangeOrder(request) == nil ? 0 : count * MemoryLayout<RangeCandidate>.stride
-        guard request.limit > 0, request.limit < count else { return (byteCount, sortedByteCount) }
-        let returned = byteCount / count * Int(request.limit)
-        return (returned, sortedByteCount + (request.sortTarget == .value ? byteCount - returned : 0))
+        let keyCount = index.liveCount(from: range.lower, to: range.upper)
+        return RangeEstimate(request, keyCount: keyCount, byteCount: byteCount)
+    }
+
+    /// Returns whether deletions need more than a number of bytes until they are committed to the backend. It visits
+    /// each key once, and stops at the limit.
+    package func deletions(_ deletions: [DeleteRangeRequest], exceed maxByteCount: Int) -> Bool {
+        // As measured with keys of 7 to 120 bytes.
+        let (bytesPerKey, copiesPerKey) = (300, 4)
+        var remaining = maxByteCount
+        var visitedEnd: Bytes = []
+        for deletion in deletions.sorted(by: { $0.key.precedes($1.key) }) where remaining >= 0 {
+            let range = KeyRange(key: deletion.key, rangeEnd: deletion.rangeEnd)
+            let lower = range.lower.precedes(visitedEnd) ? visitedEnd : range.lower
+            index.visit(from: lower, to: range.upper) { (leaf, position) throws(Never) in
+                guard leaf.entries[position].isLive else { return true }
+                remaining -= bytesPerKey + copiesPerKey * leaf.keys.range(of: position).count
+                return remaining >= 0
+            }
+            guard let upper = range.upper else { break }
+            if visitedEnd.precedes(upper) { visitedEnd = upper }
+        }
+        return remaining < 0
+    }
+}
+
+/// The expected sizes of a range in bytes, if all its records have the same length.
+struct RangeEstimate {
+    /// The records that it reads, and the candidates that it sorts.
+    var readByteCount = 0
+    var returnedByteCount = 0
+    /// The candidates that its sort keeps at the same time.
+    var keptByteCount = 0
+
+    init() {}
+
+    /// - Parameter byteCount: Length of the records of all keys in the range.
+    init(_ request: RangeRequest, keyCount: Int, byteCount: Int) {
+        guard keyCount > 0 else { return }
+        let count = request.limit > 0 ? min(keyCount, Int(request.limit)) : keyCount
+        returnedByteCount = count == keyCount ? byteCount : byteCount / keyCount * count
+        readByteCount = request.sortTarget == .value ? byteCount : returnedByteCount
+        guard let order = RangeOrder(request) else { return }
+        readByteCount += keyCount * MemoryLayout<RangeCandidate>.stride
+        let recordByteCount = order.target == .value ? byteCount / keyCount : 0
+        keptByteCount = min(keyCount, 2 * count) * RangeCandidate.memoryByteCount(recordByteCount: recordByteCount)
     }
 }
 

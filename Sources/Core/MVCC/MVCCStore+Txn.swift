@@ -63,17 +63,21 @@ extension MVCCStore {
         return request.success.contains(where: isDisputed) || request.failure.contains(where: isDisputed)
     }
 
-    /// Estimates the bytes of the records that a transaction would return now. Single keys, and ranges whose size the
+    /// Estimates the `RecordAllowance` that a transaction would need now. Single keys, and ranges whose size the
     /// index does not know, count as empty. This includes all ranges after the deletion of a range.
     package func estimatedRecordByteCount(of request: TxnRequest) throws(MVCCError) -> Int {
         let countsBefore = counts
         defer { counts = countsBefore }
         var byteCount = 0
+        var peakByteCount = 0
         var hasDeletedRange = false
         try visitOperations(request, try decide(request)) { operation in
             switch operation {
             case .range(let range) where range.revision == 0 && !range.keysOnly && !range.hasFilter && !hasDeletedRange:
-                byteCount += estimatedByteCounts(of: range).returned
+                let estimate = estimate(of: range)
+                peakByteCount = max(
+                    peakByteCount, byteCount + RecordAllowance.cost(ofCandidates: estimate.keptByteCount))
+                byteCount += estimate.returnedByteCount
             case .deleteRange(let deletion) where !deletion.rangeEnd.isEmpty:
                 hasDeletedRange = true
                 guard deletion.prevKv else { break }
@@ -81,20 +85,18 @@ extension MVCCStore {
             default: break
             }
         }
-        return byteCount
+        return max(byteCount, peakByteCount)
     }
 
-    /// Returns the number of current keys in the ranges that an operation deletes; for a transaction, in its larger
-    /// branch. Single keys do not count.
-    package func deletedKeyCount(of operation: RequestOp.Request?) -> Int {
-        func sum(_ operations: [RequestOp]) -> Int { operations.reduce(0) { $0 + deletedKeyCount(of: $1.request) } }
-        switch operation {
-        case .deleteRange(let deletion) where !deletion.rangeEnd.isEmpty:
-            let range = KeyRange(key: deletion.key, rangeEnd: deletion.rangeEnd)
-            return index.liveCount(from: range.lower, to: range.upper)
-        case .txn(let request): return max(sum(request.success), sum(request.failure))
-        default: return 0
+    /// Returns the deletions that a transaction would execute now.
+    package func deletions(of request: TxnRequest) throws(MVCCError) -> [DeleteRangeRequest] {
+        let countsBefore = counts
+        defer { counts = countsBefore }
+        var deletions: [DeleteRangeRequest] = []
+        try visitOperations(request, try decide(request)) {
+            if case .deleteRange(let deletion) = $0 { deletions.append(deletion) }
         }
+        return deletions
     }
 
     /// Returns the length in bytes of a key's current record; 0 if it has none.
@@ -293,6 +295,18 @@ extension TxnRequest {
             }
         }
         return success.contains(where: lists) || failure.contains(where: lists)
+    }
+
+    /// True if any operation can delete more than one key.
+    package var deletesRange: Bool {
+        func deletes(_ operation: RequestOp) -> Bool {
+            switch operation.request {
+            case .deleteRange(let deletion): !deletion.rangeEnd.isEmpty
+            case .txn(let nested): nested.deletesRange
+            case .range, .put, nil: false
+            }
+        }
+        return success.contains(where: deletes) || failure.contains(where: deletes)
     }
 
     /// Memory in bytes of the compares and operations, including nested ones, without their keys and values.

@@ -223,6 +223,10 @@ package enum RecordAllowance: Sendable {
     /// The response is incomplete, and an error replaces it.
     case exceeded
 
+    /// Returns the allowance that the candidates of a sort need until their range is complete. The allowance leaves
+    /// room to copy the response, and candidates are not copied.
+    static func cost(ofCandidates byteCount: Int) -> Int { byteCount / 2 }
+
     /// Returns whether records with this number of bytes belong in the response, and counts them.
     mutating func spend(_ byteCount: Int) -> Bool {
         guard case .bytes(let remaining) = self else { return false }

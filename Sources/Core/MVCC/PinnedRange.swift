@@ -94,7 +94,8 @@ extension MVCCStore {
         guard case .bytes(let byteCount) = records else { return [] }
         var cursor = try openRange(request, current: current)
         while try !step(&cursor, budget: .slice) {
-            guard cursor.memoryByteCount <= byteCount else {
+            let sortCost = RecordAllowance.cost(ofCandidates: cursor.candidates.memoryByteCount)
+            guard cursor.bodyByteCount + sortCost <= byteCount else {
                 records = .exceeded
                 return []
             }

@@ -139,12 +139,9 @@ package struct NodeSettings: Sendable {
     package var passwordCost = 10
     /// Timeout of requests that wait for the log, in nanoseconds.
     package var requestTimeoutNanoseconds = Limits.requestTimeoutNanoseconds
-    /// Maximum number of keys that a request may delete. An entry is applied at once, so a larger one would exhaust the
-    /// memory of every member, and again at every start.
-    package var maxDeletedKeyCount = Int.max
-
-    /// Memory in bytes that the deletion of a short key needs until it is committed to the backend, as measured.
-    private static let deletionByteCount = 400
+    /// Maximum memory in bytes of the deletions of a request. An entry is applied at once, so a larger one would
+    /// exhaust the memory of every member, and again at every start.
+    package var maxDeletionByteCount = Int.max
 
     package init(dataDirectory: String) {
         self.dataDirectory = dataDirectory
@@ -153,7 +150,7 @@ package struct NodeSettings: Sendable {
     /// Reduces the limits for a machine or a container with this much memory.
     package mutating func limit(toMemoryByteCount byteCount: Int) {
         responses = ResponseSettings(memoryByteCount: byteCount)
-        maxDeletedKeyCount = byteCount / 2 / Self.deletionByteCount
+        maxDeletionByteCount = byteCount / 2
         commitByteCount = min(commitByteCount, byteCount / 64)
         maxPendingLogByteCount = min(maxPendingLogByteCount, byteCount / 5)
         snapshotByteCount = min(snapshotByteCount, byteCount / 8)

@@ -99,18 +99,19 @@ package final class ClientProposals {
         return room < state.raft.log.pendingByteCount && mayHaveTooLargeChanges(operation) ? .tooManyRequests : nil
     }
 
-    /// Returns true if a permitted request exceeds `maxDeletedKeyCount`.
+    /// Returns true if a permitted request exceeds `maxDeletionByteCount`.
     private func deletesTooManyKeys(_ operation: RaftOperation, _ sender: Sender) -> Bool {
-        let maxCount = state.settings.maxDeletedKeyCount
-        let request: RequestOp.Request
+        // Counting must not cost time or reveal keys before the permissions are checked.
+        let deletions: [DeleteRangeRequest]
         switch operation {
-        case .deleteRange(let deletion): request = .deleteRange(deletion)
-        case .txn(let txn): request = .txn(txn)
+        case .deleteRange(let request) where !request.rangeEnd.isEmpty && isPermitted(operation, sender):
+            deletions = [request]
+        case .txn(let request) where request.deletesRange && isPermitted(operation, sender):
+            // An error of the store stops the member when it applies the entry.
+            deletions = (try? state.mvcc.deletions(of: request)) ?? []
         default: return false
         }
-        // Counting must not cost time or reveal keys before the permissions are checked.
-        return state.mvcc.keyCount > maxCount && isPermitted(operation, sender)
-            && state.mvcc.deletedKeyCount(of: request) > maxCount
+        return state.mvcc.deletions(deletions, exceed: state.settings.maxDeletionByteCount)
     }
 
     private func isPermitted(_ operation: RaftOperation, _ sender: Sender) -> Bool {
@@ -120,6 +121,11 @@ package final class ClientProposals {
     private func rejection(of operation: RaftOperation, _ proposal: Proposal, _ sender: Sender) -> EtcdError? {
         do throws(EtcdError) {
             let credentials = try state.applier.auth.credentials(of: sender)
+            // This comes first, because the next check can execute deletions on a copy of the index.
+            if deletesTooManyKeys(operation, sender), !Canary.deletionsExceedLimit.isChosen {
+                reached(.largeDeletionRejected)
+                return .deletionTooLarge
+            }
             if let error = state.applier.disputedRejection(of: operation, credentials) { return error }
             // The backups keep every entry, so a stranger may create none, not even a transaction without keys.
             let isStranger = state.applier.auth.isEnabled && sender == .anonymous
@@ -128,10 +134,6 @@ package final class ClientProposals {
                 || proposals.pendingCount > Self.maxUncheckedCount
             {
                 try state.check(.operation(operation), sender)
-            }
-            if deletesTooManyKeys(operation, sender), !Canary.deletionsExceedLimit.isChosen {
-                reached(.largeDeletionRejected)
-                return .deletionTooLarge
             }
             guard let error = sizeRejection(of: operation), isPermitted(operation, sender) else { return nil }
             return error

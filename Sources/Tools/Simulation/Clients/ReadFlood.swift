@@ -8,7 +8,7 @@ internal import Primitives
 ///
 /// * Every successful list has all records.
 /// * A write that is rejected as too large is not executed.
-/// * The deletion of all records exceeds the limit of keys, and is rejected.
+/// * The deletion of all records exceeds its limit of memory, and is rejected.
 /// * A modest client can list the records again soon after each burst.
 /// * Only a limited number of greedy lists overtake a list of the modest client.
 struct ReadFlood {
@@ -175,7 +175,7 @@ struct ReadFlood {
             guard overtakingCount <= Self.maxOvertakingCount || !pending.values.contains(.modestList) else {
                 throw SimulationFailure("\(overtakingCount) lists of other clients have overtaken a list")
             }
-        case (.greedyDeletion, .success): throw SimulationFailure("a deletion exceeded the limit of keys")
+        case (.greedyDeletion, .success): throw SimulationFailure("a deletion exceeded its limit of memory")
         case (.greedyDeletion, .failure(let error)) where [.deletionTooLarge, .overloaded, .noSpace].contains(error):
             break
         case (_, .success), (.greedyWrite, .failure(.noSpace)), (.greedyRead, .failure(.compacted)): break

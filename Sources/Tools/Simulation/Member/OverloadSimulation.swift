@@ -64,7 +64,7 @@ struct OverloadSimulation {
         (node.space.reservePercent, node.space.countsUsedSpace) = (settings.reservePercent, settings.reservePercent > 0)
         (node.space.retainedRevisionCount, node.space.defragmentationPercent, node.space.disarmsAlarm) = (20, 30, true)
         node.maxPendingWriteByteCount = settings.proposalByteCount
-        node.maxDeletedKeyCount = ReadFlood.recordCount - 1
+        node.maxDeletionByteCount = 100 * ReadFlood.recordCount
         node.maxAlarmWaitingByteCount = LockFlood.maxAlarmWaitingByteCount
         node.rangeSlice = RangeBudget(byteCount: settings.sliceByteCount, keyCount: settings.sliceKeyCount)
         node.responses.maxByteCount = settings.responseByteCount
