@@ -240,6 +240,29 @@ import Testing
         #expect(result(of: txn) == .failure(.deletionTooLarge), "three short keys would fit")
     }
 
+    @Test func aFollowerCatchesUpBeforeItChoosesTheBranchOfALargeDeletion() throws {
+        var settings = TestCluster.settings
+        settings.maxDeletionByteCount = 100
+        let cluster = try TestCluster.ready(settings: settings)
+        defer { cluster.close() }
+        let (leader, follower) = (try cluster.theLeader(), try cluster.followers()[0])
+        leader.put("key")
+        try cluster.advance(until: "the follower has the key") { _ in follower.node.mvcc.keyCount == 1 }
+        cluster.isolate(follower)
+        leader.put("lock")
+        cluster.settle()
+        cluster.heal()
+        var (compare, deletion, operation, txn) = (Compare(), DeleteRangeRequest(), RequestOp(), TxnRequest())
+        (compare.key, compare.result) = (Bytes(text: "lock"), .greater)
+        (deletion.key, deletion.rangeEnd) = ([0], [0])
+        operation.request = .deleteRange(deletion)
+        (txn.compare, txn.success) = ([compare], [operation])
+        let token = follower.token()
+        follower.node.clientProposals.propose(.txn(txn), as: Proposal(.txn, txn), from: .anonymous, token)
+        try cluster.advance(until: "the transaction has a response") { _ in follower.hasResponse(token) }
+        #expect(follower.reply(to: token) == .failure(.deletionTooLarge))
+    }
+
     /// Proposes a transaction that rewrites one value.
     private func rewrite(at member: TestMember) -> RequestToken {
         var (put, operation, txn) = (PutRequest(), RequestOp(), TxnRequest())

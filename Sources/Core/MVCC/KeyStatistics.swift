@@ -125,7 +125,7 @@ extension MVCCStore {
     }
 
     /// Returns whether deletions need more than a number of bytes until they are committed to the backend. It visits
-    /// each key once, and stops at the limit.
+    /// each key at most once, and stops at the limit.
     package func deletions(_ deletions: [DeleteRangeRequest], exceed maxByteCount: Int) -> Bool {
         // As measured with keys of 7 to 120 bytes.
         let (bytesPerKey, copiesPerKey) = (300, 4)
@@ -134,6 +134,7 @@ extension MVCCStore {
         for deletion in deletions.sorted(by: { $0.key.precedes($1.key) }) where remaining >= 0 {
             let range = KeyRange(key: deletion.key, rangeEnd: deletion.rangeEnd)
             let lower = range.lower.precedes(visitedEnd) ? visitedEnd : range.lower
+            if index.liveCount(from: lower, to: range.upper) * bytesPerKey > remaining { return true }
             index.visit(from: lower, to: range.upper) { (leaf, position) throws(Never) in
                 guard leaf.entries[position].isLive else { return true }
                 remaining -= bytesPerKey + copiesPerKey * leaf.keys.range(of: position).count

@@ -297,16 +297,16 @@ extension TxnRequest {
         return success.contains(where: lists) || failure.contains(where: lists)
     }
 
-    /// True if any operation can delete more than one key.
-    package var deletesRange: Bool {
-        func deletes(_ operation: RequestOp) -> Bool {
+    /// The deletions of ranges in both branches, including nested ones.
+    package var rangeDeletions: [DeleteRangeRequest] {
+        func add(_ deletions: inout [DeleteRangeRequest], _ operation: RequestOp) {
             switch operation.request {
-            case .deleteRange(let deletion): !deletion.rangeEnd.isEmpty
-            case .txn(let nested): nested.deletesRange
-            case .range, .put, nil: false
+            case .deleteRange(let deletion) where !deletion.rangeEnd.isEmpty: deletions.append(deletion)
+            case .txn(let nested): deletions += nested.rangeDeletions
+            default: break
             }
         }
-        return success.contains(where: deletes) || failure.contains(where: deletes)
+        return failure.reduce(into: success.reduce(into: [], add), add)
     }
 
     /// Memory in bytes of the compares and operations, including nested ones, without their keys and values.

@@ -41,7 +41,8 @@ package final class ClientProposals {
         guard !hasTooLargeResponse(operation, sender, token) else { return state.reject(token, .responseTooLarge) }
         // The error about the size takes precedence.
         guard proposal.payload.count <= state.settings.maxRequestByteCount,
-            rejection(of: operation, proposal, sender) != nil || mayHaveTooLargeChanges(operation)
+            mayDeleteTooManyKeys(operation, sender) || rejection(of: operation, proposal, sender) != nil
+                || mayHaveTooLargeChanges(operation)
         else { return proposals.propose(proposal, from: sender, token) }
         guard waitingByteCount < Self.maxWaitingByteCount else { return state.reject(token, .tooManyRequests) }
         // This member may be behind: another one may have disarmed the alarm, granted the permission or changed keys.
@@ -99,18 +100,25 @@ package final class ClientProposals {
         return room < state.raft.log.pendingByteCount && mayHaveTooLargeChanges(operation) ? .tooManyRequests : nil
     }
 
-    /// Returns true if a permitted request exceeds `maxDeletionByteCount`.
-    private func deletesTooManyKeys(_ operation: RaftOperation, _ sender: Sender) -> Bool {
+    /// Returns true if a permitted request exceeds `maxDeletionByteCount` with all its branches.
+    private func mayDeleteTooManyKeys(_ operation: RaftOperation, _ sender: Sender) -> Bool {
+        let deletions: [DeleteRangeRequest] =
+            switch operation {
+            case .deleteRange(let request) where !request.rangeEnd.isEmpty: [request]
+            case .txn(let request): request.rangeDeletions
+            default: []
+            }
         // Counting must not cost time or reveal keys before the permissions are checked.
-        let deletions: [DeleteRangeRequest]
-        switch operation {
-        case .deleteRange(let request) where !request.rangeEnd.isEmpty && isPermitted(operation, sender):
-            deletions = [request]
-        case .txn(let request) where request.deletesRange && isPermitted(operation, sender):
-            // An error of the store stops the member when it applies the entry.
-            deletions = (try? state.mvcc.deletions(of: request)) ?? []
-        default: return false
-        }
+        return !deletions.isEmpty && isPermitted(operation, sender)
+            && state.mvcc.deletions(deletions, exceed: state.settings.maxDeletionByteCount)
+    }
+
+    /// Returns true if a permitted request would exceed `maxDeletionByteCount` now.
+    private func deletesTooManyKeys(_ operation: RaftOperation, _ sender: Sender) -> Bool {
+        guard mayDeleteTooManyKeys(operation, sender) else { return false }
+        guard case .txn(let request) = operation else { return true }
+        // An error of the store stops the member when it applies the entry.
+        let deletions = (try? state.mvcc.deletions(of: request)) ?? []
         return state.mvcc.deletions(deletions, exceed: state.settings.maxDeletionByteCount)
     }
 
