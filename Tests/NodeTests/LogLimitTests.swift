@@ -223,6 +223,7 @@ import Testing
         func result(of txn: TxnRequest) -> Result<Int64, EtcdError>? {
             let token = member.token()
             member.node.clientProposals.propose(.txn(txn), as: Proposal(.txn, txn), from: .anonymous, token)
+            member.pump()
             member.settle()
             return member.reply(to: token)?.map(\.revision)
         }
