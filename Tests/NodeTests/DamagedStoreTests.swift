@@ -88,6 +88,19 @@ import Watch
         expectFailure(of: token, member)
     }
 
+    @Test func aCompactionStopsTheMember() throws {
+        let member = try member()
+        var request = CompactionRequest()
+        request.revision = member.node.mvcc.currentRevision
+        _ = member.propose(Proposal(.compaction, request))
+        member.runLog()
+        damage(member)
+        for _ in 0..<10 where member.stops.isEmpty {
+            if member.readJobs.isEmpty { member.advance(milliseconds: 10) } else { member.runReader() }
+        }
+        expectStop(of: member)
+    }
+
     /// The watch must not skip the events that it cannot read.
     @Test func aWatchOfPastEventsStopsTheMember() throws {
         let member = try member { $0.watches.logEventCount = 1 }

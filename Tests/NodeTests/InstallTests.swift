@@ -99,6 +99,16 @@ import Watch
         #expect(member.node.nanosecondsToNextWork(max: 1000) == 1000)
     }
 
+    @Test func closingReleasesTheFileOfAnUnfinishedInstallation() throws {
+        let (member, _) = try installing()
+        let directory = "/data/member/snap"
+        let name = try #require(member.disk.list(directory).first { $0.hasSuffix(".snap.db") })
+        let file = try member.disk.open("\(directory)/\(name)", .create)
+        #expect(throws: (any Error).self) { try file.lock(.flock) }
+        member.close()
+        try file.lock(.flock)
+    }
+
     /// A defragmentation in progress waits for the new backend without polling.
     @Test func defragmentationPausesDuringInstallation() throws {
         let (member, snapshot) = try installing()

@@ -248,6 +248,50 @@ import Testing
         #expect(member.node.mvcc.currentRevision == revision + 1)
     }
 
+    @Test func aRenewalOfAnExpiredLeaseStopsWaitingWithTheLeadership() throws {
+        let cluster = try TestCluster.ready()
+        defer { cluster.close() }
+        let leader = try cluster.theLeader()
+        _ = leader.propose(grantProposal(7, ttl: 2))
+        cluster.settle()
+        cluster.stalledLogs = Set(try cluster.followers().map(\.node.memberID))
+        try cluster.advance(until: "the revocation is proposed") { _ in leader.node.proposals.pendingCount > 0 }
+        let token = leader.token()
+        leader.node.leases.keepAliveForPeer(LeaseID(7), token)
+        leader.pump()
+        cluster.settle()
+        #expect(!leader.hasResponse(token))
+        cluster.isolate(leader)
+        try cluster.advance(until: "the renewal has a response") { _ in leader.hasResponse(token) }
+        #expect(leader.reply(to: token) == .failure(.notPrimary))
+    }
+
+    @Test func aLeaseCanEndBeforeAFollowerListsItsKeys() throws {
+        var settings = TestCluster.settings
+        settings.maxForwardedKeyByteCount = 1
+        let cluster = try TestCluster.ready(settings: settings)
+        defer { cluster.close() }
+        let (leader, follower) = (try cluster.theLeader(), try cluster.followers()[0])
+        _ = leader.propose(grantProposal(7, ttl: 60))
+        leader.put("key", lease: 7)
+        try cluster.advance(until: "the follower has the key") { _ in follower.node.mvcc.keyCount == 1 }
+        var (request, revocation) = (LeaseTimeToLiveRequest(), LeaseRevokeRequest())
+        (request.id, request.keys, revocation.id) = (7, true, 7)
+        let token = follower.token()
+        follower.node.leases.timeToLive(request, token)
+        follower.pump()
+        // The leader finds the lease, but Raft's messages overtake its response.
+        repeat { cluster.collect() } while cluster.deliver()
+        _ = leader.propose(Proposal(.leaseRevoke, revocation))
+        repeat {
+            for member in cluster.up { member.settle() }
+            cluster.collect()
+        } while cluster.deliver()
+        try cluster.advance(until: "the request has a response") { _ in follower.hasResponse(token) }
+        let response = try LeaseTimeToLiveResponse(decoding: #require(try follower.reply(to: token)?.get()).body)
+        #expect(response.ttl == -1 && response.keys.isEmpty)
+    }
+
     @Test func aCancelledRenewalOfAnExpiredLeaseIsDropped() throws {
         let member = try TestMember.ready()
         defer { member.close() }

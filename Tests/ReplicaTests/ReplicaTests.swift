@@ -125,6 +125,10 @@ import Testing
             to: HTTPRequest(method: "GET", path: "/members/hashkv", body: Bytes(text: #"{"revision":0}"#))
         ) { .peer(.call($0)) }
         #expect(hash?.status == 200 && hash?.body.isEmpty == false)
+        let promotion = environment.response(to: HTTPRequest(method: "POST", path: "/members/promote/7")) {
+            .peer(.call($0))
+        }
+        #expect(promotion?.status == 404)
     }
 
     @Test func aReplicaWithoutASourceOfMetricsHasNone() throws {

@@ -91,6 +91,21 @@ import Testing
         file.close()
     }
 
+    @Test func aSmallUnchangedLeafThatBecomesTheRootIsStoredInline() throws {
+        let file = try BoltFile.open(disk: makeDisk(), path: path, settings: smallSettings)
+        defer { file.close() }
+        let bucket = Bytes(text: "meta")
+        let large = (1...4).map { BoltChange(key: [$0], value: Bytes(repeating: 1, count: 3000)) }
+        let small = (5...7).map { BoltChange(key: [$0], value: [1]) }
+        try file.commit([BoltBucketChanges(bucket: bucket, changes: large + small)])
+        try file.commit([BoltBucketChanges(bucket: bucket, changes: large.map { BoltChange(key: $0.key, value: nil) })])
+        try file.check()
+        let view = file.pin()
+        defer { file.release(view) }
+        let isInline = if case .inline? = try view.bucketRoot(bucket.span.bytes) { true } else { false }
+        #expect(try view.get(bucket: bucket, key: [7]) == [1] && isInline)
+    }
+
     @Test func aStoredFreeListIsVerifiedAndFreed() throws {
         // A new file with two additional free pages, of which only one is in the free list.
         var bytes = BoltFile.newFile(pageSizeByteCount: 1024)
