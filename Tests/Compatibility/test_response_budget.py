@@ -96,6 +96,17 @@ def test_deleted_records_do_not_count_as_a_response():
         assert not any(response["response_range"].get("kvs") for response in responses[1:])
 
 
+@pytest.mark.parametrize("operations", [
+    ranges(100, limit=1, sort_order=2),
+    [{"request_delete_range": {**ALL_KEYS, "prev_kv": True}}] * 100,
+    [{"request_put": {"key": b"k%06d" % number}} for number in range(8)] + ranges(100),
+], ids=["a limit", "repeated deletions", "replaced values"])
+def test_a_write_is_not_rejected_for_records_that_it_does_not_return(operations):
+    with filled(MB, WITH_LITTLE_MEMORY) as (_, client, _):
+        client.call("KV/Put", key=b"kz")
+        assert len(client.call("KV/Txn", success=[MARK] + operations)["responses"]) == 1 + len(operations)
+
+
 @pytest.mark.parametrize("kind", ["sort", "deletion"])
 def test_one_write_of_many_keys_with_little_memory(kind):
     server = Server(flags=["--max-txn-ops", "10000"])

@@ -46,6 +46,19 @@ import Testing
             for usage in try response.prefixes + [#require(response.total)] {
                 #expect(try usage == scan(bench, usage.prefix, since: since))
             }
+            var sum = KeyUsage()
+            bench.mvcc.index.root.cover(
+                from: nil, to: nil, subtree: { _ in false }, entry: { sum.add($0, keyByteCount: $1) })
+            #expect(bench.mvcc.indexByteCount == sum.indexByteCount)
+            let deletions = TxnRequest([], [.delete(key(), to: key()), .delete(key(), to: key())]).rangeDeletions
+            var byteCount = 0
+            bench.mvcc.index.visit(from: [], to: nil) { (leaf, position) throws(Never) in
+                let key = leaf.keys[position]
+                let isDeleted = deletions.contains { !key.precedes($0.key) && key.precedes($0.rangeEnd) }
+                if isDeleted, leaf.entries[position].isLive { byteCount += 300 + 4 * key.count }
+                return true
+            }
+            #expect(bench.mvcc.memoryByteCount(of: deletions) == byteCount)
         }
     }
 
@@ -65,6 +78,43 @@ import Testing
         let unsorted = bench.mvcc.estimatedByteCount(of: request)
         (request.sortTarget, request.sortOrder) = (.mod, .descend)
         #expect(bench.mvcc.estimatedByteCount(of: request) == unsorted + 300 * 56)
+    }
+
+    /// A write is rejected by this number, so it must never be too high.
+    @Test func noTransactionFitsIntoLessThanItsMinimum() throws {
+        let bench = try Bench()
+        var entropy = SeededEntropy(seed: 1)
+        func key() -> String { "\(entropy.below(10))" }
+        func operation() -> RequestOp {
+            var (operation, deletion) = (RequestOp(), DeleteRangeRequest())
+            switch entropy.below(5) {
+            case 0: return .put(key())
+            case 1: return .delete(key())
+            case 2:
+                (deletion.key, deletion.rangeEnd) = (Bytes(text: key()), Bytes(text: key()))
+                deletion.prevKv = entropy.below(4) > 0
+                operation.request = .deleteRange(deletion)
+                return operation
+            default:
+                return .range(key(), to: "a") {
+                    $0.limit = Int64(entropy.below(8))
+                    $0.sortTarget = [.key, .key, .mod, .value][entropy.below(4)]
+                }
+            }
+        }
+        var checkedCount = 0
+        for _ in 0..<1500 {
+            for _ in 0..<4 { try bench.put(key(), String(repeating: "v", count: entropy.below(2) * 2000)) }
+            let txn = TxnRequest([], (0...entropy.below(3)).map { _ in operation() })
+            let byteCount = try bench.mvcc.minRecordByteCount(of: txn)
+            guard byteCount > 0 else { continue }
+            checkedCount += 1
+            let error = #expect(throws: MVCCError.self, "\(txn)") {
+                try bench.mvcc.txn(txn, leases: bench.leases, records: .bytes(byteCount - 1))
+            }
+            #expect(error?.etcdError == .responseOmitted)
+        }
+        #expect(checkedCount > 400)
     }
 
     @Test func estimatesRespectTheLimit() throws {

@@ -55,7 +55,6 @@ struct IndexEntry: Sendable {
     }
 
     var isLive: Bool { !newest.isTombstone }
-    var liveByteCount: Int { isLive ? newest.byteCount : 0 }
 
     /// Returns the create revision and version of a key after a put at `main`.
     ///

@@ -130,10 +130,10 @@ private struct BlockDecoder {
         let leaf = IndexNode()
         leaf.keys = keys
         leaf.entries.reserveCapacity(count)
-        for _ in 0..<count {
+        for index in 0..<count {
             guard let entry = entry() else { return nil }
             leaf.stableSince = max(leaf.stableSince, entry.newest.main)
-            leaf.usage.add(entry)
+            leaf.usage.add(entry, keyByteCount: keys.range(of: index).count)
             leaf.entries.append(entry)
         }
         return leaf

@@ -197,8 +197,8 @@ private struct Addition {
     var change: KeyChange
     var createRevision: Int64
     var version: Int64
-    /// Length in bytes of the record that was current before. Set in the leaf.
-    var replacedByteCount = 0
+    /// The key's newest change before; nil if the key is new. Set in the leaf.
+    var previous: KeyChange?
 
     /// Applies the change to the subtree of `node`.
     ///
@@ -208,7 +208,7 @@ private struct Addition {
         if node.isLeaf { return applyToLeaf(node) }
         let index = node.childIndex(of: key)
         let (growth, split) = apply(to: node.uniqueChild(index))
-        node.usage.add(change, replacing: replacedByteCount)
+        node.usage.add(change, keyByteCount: key.count, after: previous)
         if growth != 0 { noteGrowth(of: node) }
         guard let (separator, right) = split else {
             node.liveCounts[index] += growth
@@ -227,8 +227,8 @@ private struct Addition {
     private mutating func applyToLeaf(_ node: IndexNode) -> (growth: Int, split: (separator: Bytes, right: IndexNode)?)
     {
         let (index, isFound) = node.keys.search(key)
-        replacedByteCount = isFound ? node.entries[index].liveByteCount : 0
-        node.usage.add(change, replacing: replacedByteCount)
+        previous = isFound ? node.entries[index].newest : nil
+        node.usage.add(change, keyByteCount: key.count, after: previous)
         let livesAfter = change.isTombstone ? 0 : 1
         if isFound {
             let livesBefore = node.entries[index].isLive ? 1 : 0

@@ -22,7 +22,7 @@ struct KeyIndexLoader {
             leaf.entries.reserveCapacity(IndexNode.leafCapacity)
         }
         leaf.keys.insert(key, at: leaf.keys.count)
-        leaf.usage.add(entry)
+        leaf.usage.add(entry, keyByteCount: key.count)
         leaf.entries.append(entry)
         leaf.stableSince = max(leaf.stableSince, entry.newest.main)
     }

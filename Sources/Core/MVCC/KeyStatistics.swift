@@ -1,5 +1,5 @@
 package import EtcdMessages
-package import Primitives
+internal import Primitives
 
 /// Sizes and write rates of prefixes, from a snapshot of the index. It reads no records, and can be used on any thread.
 package struct KeyStatistics: Sendable {
@@ -57,8 +57,8 @@ package struct KeyStatistics: Sendable {
             reached(.statisticsSkippedSubtree)
             sum.add(subtree)
             return true
-        } entry: { entry in
-            sum.add(entry)
+        } entry: { entry, keyByteCount in
+            sum.add(entry, keyByteCount: keyByteCount)
             usage.recentWrites += Int64(entry.changeCount(after: recentRevision))
         }
         usage.prefix = prefix
@@ -105,107 +105,54 @@ extension MVCCStore {
         KeyStatistics(
             index: index, revision: currentRevision, recentRevision: revision, recentMilliseconds: milliseconds)
     }
-
-    /// Estimates the length in bytes of the records that a range reads, from the current keys. A single key counts as
-    /// nothing. A sorted range also has a cost for each key, whatever its limit.
-    package func estimatedByteCount(of request: RangeRequest) -> Int { estimate(of: request).readByteCount }
-
-    func estimate(of request: RangeRequest) -> RangeEstimate {
-        if request.rangeEnd.isEmpty || request.countOnly { return RangeEstimate() }
-        let range = KeyRange(request)
-        var byteCount = 0
-        index.root.cover(from: range.lower, to: range.upper) { subtree in
-            byteCount += subtree.liveByteCount
-            return true
-        } entry: {
-            byteCount += $0.liveByteCount
-        }
-        let keyCount = index.liveCount(from: range.lower, to: range.upper)
-        return RangeEstimate(request, keyCount: keyCount, byteCount: byteCount)
-    }
-
-    /// Returns whether deletions need more than a number of bytes until they are committed to the backend. It visits
-    /// each key at most once, and stops at the limit.
-    package func deletions(_ deletions: [DeleteRangeRequest], exceed maxByteCount: Int) -> Bool {
-        // As measured with keys of 7 to 120 bytes.
-        let (bytesPerKey, copiesPerKey) = (300, 4)
-        var remaining = maxByteCount
-        var visitedEnd: Bytes = []
-        for deletion in deletions.sorted(by: { $0.key.precedes($1.key) }) where remaining >= 0 {
-            let range = KeyRange(key: deletion.key, rangeEnd: deletion.rangeEnd)
-            let lower = range.lower.precedes(visitedEnd) ? visitedEnd : range.lower
-            if index.liveCount(from: lower, to: range.upper) * bytesPerKey > remaining { return true }
-            index.visit(from: lower, to: range.upper) { (leaf, position) throws(Never) in
-                guard leaf.entries[position].isLive else { return true }
-                remaining -= bytesPerKey + copiesPerKey * leaf.keys.range(of: position).count
-                return remaining >= 0
-            }
-            guard let upper = range.upper else { break }
-            if visitedEnd.precedes(upper) { visitedEnd = upper }
-        }
-        return remaining < 0
-    }
-}
-
-/// The expected sizes of a range in bytes, if all its records have the same length.
-struct RangeEstimate {
-    /// The records that it reads, and the candidates that it sorts.
-    var readByteCount = 0
-    var returnedByteCount = 0
-    /// The candidates that its sort keeps at the same time.
-    var keptByteCount = 0
-
-    init() {}
-
-    /// - Parameter byteCount: Length of the records of all keys in the range.
-    init(_ request: RangeRequest, keyCount: Int, byteCount: Int) {
-        guard keyCount > 0 else { return }
-        let count = request.limit > 0 ? min(keyCount, Int(request.limit)) : keyCount
-        returnedByteCount = count == keyCount ? byteCount : byteCount / keyCount * count
-        readByteCount = request.sortTarget == .value ? byteCount : returnedByteCount
-        guard let order = RangeOrder(request) else { return }
-        readByteCount += keyCount * MemoryLayout<RangeCandidate>.stride
-        let recordByteCount = order.target == .value ? byteCount / keyCount : 0
-        keptByteCount = min(keyCount, 2 * count) * RangeCandidate.memoryByteCount(recordByteCount: recordByteCount)
-    }
-}
-
-extension RangeRequest {
-    /// A request for the keys of a deletion or a comparison.
-    package init(key: Bytes, rangeEnd: Bytes) {
-        self.init()
-        self.key = key
-        self.rangeEnd = rangeEnd
-    }
 }
 
 /// Sums over some keys. Each node of the index maintains those of its subtree.
 struct KeyUsage: Equatable {
-    /// Length in bytes of the current records.
+    /// Memory of the index in bytes for a key, without the key itself, and for each record. This is the measured memory
+    /// of a key with two records, so that a deletion adds little to the estimate.
+    private static let indexOverhead = (key: 72, record: 24)
+
+    /// Length in bytes of the current records, and of their keys.
     var liveByteCount = 0
+    var liveKeyByteCount = 0
+    /// Estimated memory of the index in bytes.
+    var indexByteCount = 0
     /// Number and length in bytes of all records, including earlier versions and deletions.
     var recordCount = 0
     var byteCount = 0
     /// Upper bound of the main revisions.
     var lastRevision: Int64 = 0
 
-    /// Adds a change of a key whose current record had this length.
-    mutating func add(_ change: KeyChange, replacing oldByteCount: Int) {
-        liveByteCount += change.isTombstone ? 0 : change.byteCount
-        if !Canary.usageKeepsReplacedRecords.isChosen { liveByteCount -= oldByteCount }
+    /// Adds a change of a key.
+    ///
+    /// - Parameter previous: The key's newest change before; nil if the key is new.
+    mutating func add(_ change: KeyChange, keyByteCount: Int, after previous: KeyChange?) {
+        if !change.isTombstone {
+            liveByteCount += change.byteCount
+            liveKeyByteCount += keyByteCount
+        }
+        if let previous, !previous.isTombstone {
+            if !Canary.usageKeepsReplacedRecords.isChosen { liveByteCount -= previous.byteCount }
+            liveKeyByteCount -= keyByteCount
+        }
+        indexByteCount += Self.indexOverhead.record + (previous == nil ? Self.indexOverhead.key + keyByteCount : 0)
         recordCount += 1
         byteCount += change.byteCount
         lastRevision = max(lastRevision, change.main)
     }
 
-    mutating func add(_ entry: borrowing IndexEntry) {
-        add(entry.newest, replacing: 0)
+    mutating func add(_ entry: borrowing IndexEntry, keyByteCount: Int) {
+        add(entry.newest, keyByteCount: keyByteCount, after: nil)
+        indexByteCount += entry.past.count * Self.indexOverhead.record
         recordCount += entry.past.count
         for change in entry.past { byteCount += change.byteCount }
     }
 
     mutating func add(_ other: KeyUsage) {
         liveByteCount += other.liveByteCount
+        liveKeyByteCount += other.liveKeyByteCount
+        indexByteCount += other.indexByteCount
         recordCount += other.recordCount
         byteCount += other.byteCount
         lastRevision = max(lastRevision, other.lastRevision)
@@ -214,6 +161,8 @@ struct KeyUsage: Equatable {
     mutating func subtract(_ other: KeyUsage) {
         assertAlways(other.recordCount <= recordCount && other.byteCount <= byteCount, "a subtree contains its parts")
         liveByteCount -= other.liveByteCount
+        liveKeyByteCount -= other.liveKeyByteCount
+        indexByteCount -= other.indexByteCount
         recordCount -= other.recordCount
         byteCount -= other.byteCount
     }
@@ -223,7 +172,7 @@ extension IndexNode {
     /// Computes `usage` from the entries or the children.
     func sumUsage() {
         var sum = KeyUsage()
-        for index in entries.indices { sum.add(entries[index]) }
+        for index in entries.indices { sum.add(entries[index], keyByteCount: keys.range(of: index).count) }
         for child in children { sum.add(child.usage) }
         usage = sum
     }
@@ -231,12 +180,15 @@ extension IndexNode {
     /// Covers a range with whole subtrees, and with single entries at its bounds. A nil bound is unlimited.
     ///
     /// - Parameter subtree: Returns false to visit the parts of the subtree instead.
-    func cover(from lower: Bytes?, to upper: Bytes?, subtree: (KeyUsage) -> Bool, entry: (IndexEntry) -> Void) {
+    func cover(
+        from lower: Bytes?, to upper: Bytes?, subtree: (KeyUsage) -> Bool,
+        entry: (IndexEntry, _ keyByteCount: Int) -> Void
+    ) {
         if lower == nil, upper == nil, subtree(usage) { return }
         if isLeaf {
             let first = lower.map { keys.search($0).index } ?? 0
             let end = upper.map { keys.search($0).index } ?? count
-            for index in stride(from: first, to: end, by: 1) { entry(entries[index]) }
+            for index in stride(from: first, to: end, by: 1) { entry(entries[index], keys.range(of: index).count) }
             return
         }
         let first = lower.map(childIndex) ?? 0

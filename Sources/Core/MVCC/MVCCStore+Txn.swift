@@ -63,44 +63,19 @@ extension MVCCStore {
         return request.success.contains(where: isDisputed) || request.failure.contains(where: isDisputed)
     }
 
-    /// Estimates the `RecordAllowance` that a transaction would need now. Single keys, and ranges whose size the
-    /// index does not know, count as empty. This includes all ranges after the deletion of a range.
-    package func estimatedRecordByteCount(of request: TxnRequest) throws(MVCCError) -> Int {
+    /// Visits the operations that a transaction would execute now. The metrics do not count its compares.
+    func previewOperations(of request: TxnRequest, _ visit: (RequestOp.Request) -> Void) throws(MVCCError) {
         let countsBefore = counts
         defer { counts = countsBefore }
-        var byteCount = 0
-        var peakByteCount = 0
-        var hasDeletedRange = false
-        try visitOperations(request, try decide(request)) { operation in
-            switch operation {
-            case .range(let range) where range.revision == 0 && !range.keysOnly && !range.hasFilter && !hasDeletedRange:
-                let estimate = estimate(of: range)
-                peakByteCount = max(
-                    peakByteCount, byteCount + RecordAllowance.cost(ofCandidates: estimate.keptByteCount))
-                byteCount += estimate.returnedByteCount
-            case .deleteRange(let deletion) where !deletion.rangeEnd.isEmpty:
-                hasDeletedRange = true
-                guard deletion.prevKv else { break }
-                byteCount += estimatedByteCount(of: RangeRequest(key: deletion.key, rangeEnd: deletion.rangeEnd))
-            default: break
-            }
-        }
-        return max(byteCount, peakByteCount)
+        try visitOperations(request, try decide(request)) { visit($0) }
     }
 
     /// Returns the deletions that a transaction would execute now.
     package func deletions(of request: TxnRequest) throws(MVCCError) -> [DeleteRangeRequest] {
-        let countsBefore = counts
-        defer { counts = countsBefore }
         var deletions: [DeleteRangeRequest] = []
-        try visitOperations(request, try decide(request)) {
-            if case .deleteRange(let deletion) = $0 { deletions.append(deletion) }
-        }
+        try previewOperations(of: request) { if case .deleteRange(let deletion) = $0 { deletions.append(deletion) } }
         return deletions
     }
-
-    /// Returns the length in bytes of a key's current record; 0 if it has none.
-    package func recordByteCount(of key: Bytes) -> Int { index.find(key)?.live(at: currentRevision)?.byteCount ?? 0 }
 
     // MARK: Compares
 
@@ -299,14 +274,21 @@ extension TxnRequest {
 
     /// The deletions of ranges in both branches, including nested ones.
     package var rangeDeletions: [DeleteRangeRequest] {
-        func add(_ deletions: inout [DeleteRangeRequest], _ operation: RequestOp) {
-            switch operation.request {
-            case .deleteRange(let deletion) where !deletion.rangeEnd.isEmpty: deletions.append(deletion)
-            case .txn(let nested): deletions += nested.rangeDeletions
-            default: break
+        var deletions: [DeleteRangeRequest] = []
+        func add(_ operations: [RequestOp]) {
+            for operation in operations {
+                switch operation.request {
+                case .deleteRange(let deletion) where !deletion.rangeEnd.isEmpty: deletions.append(deletion)
+                case .txn(let nested):
+                    add(nested.success)
+                    add(nested.failure)
+                default: break
+                }
             }
         }
-        return failure.reduce(into: success.reduce(into: [], add), add)
+        add(success)
+        add(failure)
+        return deletions
     }
 
     /// Memory in bytes of the compares and operations, including nested ones, without their keys and values.

@@ -43,10 +43,8 @@ struct RangeCandidate: Sendable {
     /// Memory in bytes that an array and the allocator need in addition to the contents.
     private static let allocationByteCount = 48
 
-    var memoryByteCount: Int { Self.memoryByteCount(recordByteCount: record.count) }
-
-    static func memoryByteCount(recordByteCount: Int) -> Int {
-        MemoryLayout<Self>.stride + (recordByteCount == 0 ? 0 : recordByteCount + allocationByteCount)
+    var memoryByteCount: Int {
+        MemoryLayout<Self>.stride + (record.isEmpty ? 0 : record.count + Self.allocationByteCount)
     }
 
     static func compareValues(_ left: RangeCandidate, _ right: RangeCandidate) -> Int {

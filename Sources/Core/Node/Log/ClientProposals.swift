@@ -74,7 +74,7 @@ package final class ClientProposals {
             // The compares must not cost time or reveal values before the permissions are checked.
             guard isPermitted(operation, sender) else { return false }
             // An error of the store stops the member when it applies the entry.
-            byteCount = (try? state.mvcc.estimatedRecordByteCount(of: request)) ?? 0
+            byteCount = (try? state.mvcc.minRecordByteCount(of: request)) ?? 0
         default: return false
         }
         return byteCount > state.responses.maxRecordByteCount(for: token) && isPermitted(operation, sender)
@@ -110,7 +110,7 @@ package final class ClientProposals {
             }
         // Counting must not cost time or reveal keys before the permissions are checked.
         return !deletions.isEmpty && isPermitted(operation, sender)
-            && state.mvcc.deletions(deletions, exceed: state.settings.maxDeletionByteCount)
+            && state.mvcc.memoryByteCount(of: deletions) > state.settings.maxDeletionByteCount
     }
 
     /// Returns true if a permitted request would exceed `maxDeletionByteCount` now.
@@ -119,7 +119,7 @@ package final class ClientProposals {
         guard case .txn(let request) = operation else { return true }
         // An error of the store stops the member when it applies the entry.
         let deletions = (try? state.mvcc.deletions(of: request)) ?? []
-        return state.mvcc.deletions(deletions, exceed: state.settings.maxDeletionByteCount)
+        return state.mvcc.memoryByteCount(of: deletions) > state.settings.maxDeletionByteCount
     }
 
     private func isPermitted(_ operation: RaftOperation, _ sender: Sender) -> Bool {
