@@ -127,6 +127,27 @@ def test_one_write_of_many_keys_with_little_memory(kind):
         assert growth() < 40
 
 
+def test_deleting_in_the_largest_parts_fits_beside_a_large_index():
+    server = Server(flags=["--max-txn-ops", "10000"])
+    server.command[:0] = WITH_LITTLE_MEMORY
+    puts = encode("etcdserverpb.TxnRequest", {"success": [{"request_put": {"key": b"kNNN%076d" % number}} for number in range(10_000)]})
+
+    def delete():
+        """Tries smaller and smaller parts, as the error advises."""
+        deleted = 0
+        while deleted < 130:
+            deleted = next(end for end in range(130, deleted, -1) if not client.rejection("KV/DeleteRange", key=b"k", range_end=b"k%03d" % end, timeout=60))
+        client.call("Maintenance/Hash", timeout=60)  # the last commit needs memory, too
+
+    with server, server.client() as client, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        for number in range(130):
+            assert client.unary("/etcdserverpb.KV/Txn", puts.replace(b"NNN", b"%03d" % number), timeout=60)[0] == 0
+        deletion = pool.submit(delete)
+        while concurrent.futures.wait([deletion], timeout=0.005).not_done:
+            assert server.memory() < 512 * MB
+        deletion.result()
+
+
 def test_a_transaction_through_the_gateway_is_limited():
     def post(server, count):
         read = {"request_range": {name: base64.b64encode(value).decode() for name, value in ALL_KEYS.items()}}

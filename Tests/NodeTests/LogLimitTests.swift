@@ -22,7 +22,8 @@ import Testing
             member.advance(milliseconds: 1000)
         }
         #expect(member.reply(to: try #require(rejected)) == .failure(.tooManyRequests))
-        #expect((25..<35).contains(member.node.mvcc.currentRevision) && member.node.state.raft.log.byteCount < 32_000)
+        // A change counts as about 1,260 bytes.
+        #expect((21..<27).contains(member.node.mvcc.currentRevision) && member.node.state.raft.log.byteCount < 32_000)
         member.settle()
         let later = member.put("later")
         member.settle()
@@ -210,7 +211,7 @@ import Testing
 
     @Test func theDeletionsOfABranchShareTheirLimit() throws {
         var settings = TestMember.settings
-        settings.maxDeletionByteCount = 1000
+        settings.maxDeletionByteCount = 1300
         let member = try TestMember.ready(settings: settings)
         for key in ["a1", "a2", "b1", "b2"] { member.put(key) }
         func deletion(of prefix: String) -> RequestOp {

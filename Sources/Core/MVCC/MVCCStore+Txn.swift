@@ -31,7 +31,7 @@ extension MVCCStore {
             var scratch = index
             try simulate(request, path, on: &scratch)
         }
-        var transaction = WriteTransaction(beginRevision: currentRevision, records: records)
+        var transaction = beginWrite(records: records)
         let body = try execute(request, path, in: &transaction, leases: leases)
         return try end(transaction, body: body.joined())
     }

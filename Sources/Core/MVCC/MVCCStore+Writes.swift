@@ -13,7 +13,7 @@ extension MVCCStore {
         defer { counts.endTransaction(begunAt: start) }
         try checkLease(of: request, leases)
         try checkPresence(of: request)
-        var transaction = WriteTransaction(beginRevision: currentRevision)
+        var transaction = beginWrite()
         // `checkPresence` already counted the lookup of the previous value as a range.
         let isLookupCounted = request.ignoreValue || request.ignoreLease
         let body = try put(request, in: &transaction, leases: leases, isLookupCounted: isLookupCounted)
@@ -29,7 +29,7 @@ extension MVCCStore {
     ) throws(MVCCError) -> EncodedResponse {
         let start = counts.beginTransaction()
         defer { counts.endTransaction(begunAt: start) }
-        var transaction = WriteTransaction(beginRevision: currentRevision, records: records)
+        var transaction = beginWrite(records: records)
         let body = try deleteRange(request, in: &transaction, leases: leases)
         return try end(transaction, body: body)
     }
@@ -43,7 +43,7 @@ extension MVCCStore {
         let start = counts.beginTransaction()
         defer { counts.endTransaction(begunAt: start) }
         counts.deleteCount &+= UInt64(keys.count)
-        var transaction = WriteTransaction(beginRevision: currentRevision)
+        var transaction = beginWrite()
         for key in keys {
             guard let entry = index.find(key), entry.isLive else { continue }
             try delete(key, entry.newest, record: nil, in: &transaction, leases: leases)
@@ -51,6 +51,12 @@ extension MVCCStore {
         let count = Int64(transaction.changes.count)
         _ = try end(transaction, body: [])
         return count
+    }
+
+    /// Starts a transaction. It frees the changes of the previous one, which can be as large as its own.
+    func beginWrite(records: RecordAllowance = .bytes(.max)) -> WriteTransaction {
+        lastChanges = []
+        return WriteTransaction(beginRevision: currentRevision, records: records)
     }
 
     /// Completes a transaction. If it changed anything, its revision becomes the current one.
@@ -239,7 +245,7 @@ package enum RecordAllowance: Sendable {
 struct WriteTransaction {
     /// The store's revision when the transaction started.
     let beginRevision: Int64
-    var records = RecordAllowance.bytes(.max)
+    var records: RecordAllowance
     var changes: [RecordChange] = []
 
     /// The main revision of the changes.

@@ -51,7 +51,7 @@ package struct NodeSettings: Sendable {
     package var commitIntervalNanoseconds: UInt64 = 100_000_000
     /// `--backend-batch-limit`: number of changes that triggers a commit of the backend at once.
     package var commitChangeCount = 10_000
-    /// Number of bytes of changes that triggers a commit of the backend at once.
+    /// Memory in bytes of the changes that triggers a commit of the backend at once.
     package var commitByteCount = 64 << 20
     /// Number of full frozen tables that may wait for the backend commit.
     package var maxFrozenTableCount = 8
@@ -139,8 +139,8 @@ package struct NodeSettings: Sendable {
     package var passwordCost = 10
     /// Timeout of requests that wait for the log, in nanoseconds.
     package var requestTimeoutNanoseconds = Limits.requestTimeoutNanoseconds
-    /// Maximum memory in bytes of the deletions of a request. An entry is applied at once, so a larger one would
-    /// exhaust the memory of every member, and again at every start.
+    /// Maximum memory in bytes of the deletions of a request, if the key index is small. An entry is applied at once,
+    /// so a larger one would exhaust the memory of every member, and again at every start.
     package var maxDeletionByteCount = Int.max
 
     package init(dataDirectory: String) {

@@ -152,17 +152,22 @@ struct BucketChanges: Sendable {
 
 /// A memory table: the changes to all ten buckets within a period.
 struct ChangeTable: Sendable {
+    /// Memory of a changed key in bytes, apart from its contents: two arrays, and their places in a chunk and a commit.
+    private static let overheadByteCount = 200
+
     private(set) var buckets = [BucketChanges](repeating: BucketChanges(), count: Bucket.allCases.count)
     /// Number of changed keys in all buckets.
     private(set) var count = 0
-    /// Total size of all keys and values that were set, in bytes. A key that is set again is counted again, so that the
+    /// Estimated memory of the changes in bytes. The contents of a key that is set again are counted again, so that the
     /// previous value need not be read.
     private(set) var byteCount = 0
 
     mutating func set(_ bucket: Bucket, _ key: Bytes, _ value: Bytes?) {
         assertAlways(!key.isEmpty, "keys are not empty")
         byteCount += key.count + (value?.count ?? 0)
-        if !buckets[Int(bucket.rawValue)].set(key, value) { count += 1 }
+        if buckets[Int(bucket.rawValue)].set(key, value) { return }
+        count += 1
+        byteCount += Self.overheadByteCount
     }
 
     /// Returns the change of a record: nil if it did not change, `.some(nil)` if it was deleted.

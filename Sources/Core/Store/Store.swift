@@ -121,7 +121,7 @@ package final class Store {
     /// Number of changed keys since the last freeze.
     package var pendingChangeCount: Int { live.tables[0].count + (isIndexPending ? 1 : 0) }
 
-    /// Total size of the keys and values set since the last freeze, in bytes.
+    /// Estimated memory of the changes since the last freeze, in bytes.
     package var pendingByteCount: Int { live.tables[0].byteCount }
 
     /// Records that all effects of an entry have been written to the store.
@@ -233,7 +233,7 @@ package final class Store {
     /// Number of changes in the frozen tables.
     package var frozenChangeCount: Int { live.tables.dropFirst().reduce(0) { $0 + $1.count } }
 
-    /// Total size of the keys and values in the frozen tables, in bytes.
+    /// Estimated memory of the frozen tables, in bytes.
     package var frozenByteCount: Int { live.tables.dropFirst().reduce(0) { $0 + $1.byteCount } }
 
     /// Commits all changes on the calling thread, and completes a defragmentation if one is in progress.

@@ -100,6 +100,13 @@ package final class ClientProposals {
         return room < state.raft.log.pendingByteCount && mayHaveTooLargeChanges(operation) ? .tooManyRequests : nil
     }
 
+    /// Half of the memory that the key index leaves. Small deletions are always possible, because only they can make
+    /// the index smaller.
+    private var maxDeletionByteCount: Int {
+        let byteCount = state.settings.maxDeletionByteCount
+        return max(byteCount - state.mvcc.indexByteCount / 2, byteCount / 32)
+    }
+
     /// Returns true if a permitted request exceeds `maxDeletionByteCount` with all its branches.
     private func mayDeleteTooManyKeys(_ operation: RaftOperation, _ sender: Sender) -> Bool {
         let deletions: [DeleteRangeRequest] =
@@ -110,7 +117,7 @@ package final class ClientProposals {
             }
         // Counting must not cost time or reveal keys before the permissions are checked.
         return !deletions.isEmpty && isPermitted(operation, sender)
-            && state.mvcc.memoryByteCount(of: deletions) > state.settings.maxDeletionByteCount
+            && state.mvcc.memoryByteCount(of: deletions) > maxDeletionByteCount
     }
 
     /// Returns true if a permitted request would exceed `maxDeletionByteCount` now.
@@ -119,7 +126,7 @@ package final class ClientProposals {
         guard case .txn(let request) = operation else { return true }
         // An error of the store stops the member when it applies the entry.
         let deletions = (try? state.mvcc.deletions(of: request)) ?? []
-        return state.mvcc.memoryByteCount(of: deletions) > state.settings.maxDeletionByteCount
+        return state.mvcc.memoryByteCount(of: deletions) > maxDeletionByteCount
     }
 
     private func isPermitted(_ operation: RaftOperation, _ sender: Sender) -> Bool {

@@ -136,7 +136,7 @@ package struct ClusterSettings: Equatable, Sendable {
         if entropy.below(4) == 0 { usesRegistry = 1 }
         // With very little memory, a slow disk fills the backend and then the log.
         if commitByteCount < 25_000 {
-            commitByteCount = 100 + entropy.below(1000)
+            commitByteCount = 400 + entropy.below(4000)
             pendingLogByteCount = 2000 + entropy.below(10_000)
         }
         if entropy.below(4) == 0 {
