@@ -265,6 +265,28 @@ import Testing
         #expect(follower.reply(to: token) == .failure(.deletionTooLarge))
     }
 
+    @Test func aCancelledRequestIsNotCheckedAgain() throws {
+        var settings = TestCluster.settings
+        settings.maxDeletionByteCount = 100
+        let cluster = try TestCluster.ready(settings: settings)
+        defer { cluster.close() }
+        let leader = try cluster.theLeader()
+        leader.put("key")
+        cluster.settle()
+        var deletion = DeleteRangeRequest()
+        (deletion.key, deletion.rangeEnd) = (Bytes(repeating: 0, count: 1 << 20), [0])
+        // Together, they exceed the memory for waiting requests.
+        let tokens = (0..<20).map { _ in leader.token() }
+        for token in tokens {
+            leader.node.clientProposals.propose(
+                .deleteRange(deletion), as: Proposal(.deleteRange, deletion), from: .anonymous, token)
+            if token != tokens[19] { leader.node.cancel(token) }
+        }
+        try cluster.advance(until: "the last deletion has a response") { _ in leader.hasResponse(tokens[19]) }
+        #expect(leader.reply(to: tokens[19]) == .failure(.deletionTooLarge))
+        #expect(!tokens.dropLast().contains(where: leader.hasResponse))
+    }
+
     /// Proposes a transaction that rewrites one value.
     private func rewrite(at member: TestMember) -> RequestToken {
         var (put, operation, txn) = (PutRequest(), RequestOp(), TxnRequest())

@@ -108,7 +108,7 @@ package final class Node {
         replication.backups = backups
         let all: [(any Component)?] = [
             // Time, and work that leads to proposals.
-            clock, peers, leadership, proposals, leases, leaderRequests, corruptionChecks,
+            clock, peers, leadership, proposals, clientProposals, leases, leaderRequests, corruptionChecks,
             SpaceManager(state, proposals: proposals, defragmentation: defragmentation),
             // Writes the proposals to the log, and applies committed entries.
             replication,

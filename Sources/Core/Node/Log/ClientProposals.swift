@@ -10,7 +10,7 @@ internal import Store
 ///
 /// Some etcd releases execute entries that current ones reject (`docs/internals/apply-rules.md`). Such an entry would
 /// make the members of a mixed cluster diverge, so this member rejects the request without proposing it.
-package final class ClientProposals {
+package final class ClientProposals: Component {
     /// Number of pending proposals above which the permissions of small requests are checked before the proposal, too.
     /// A flood of denied requests would otherwise fill the disk, and exclude permitted requests.
     private static let maxUncheckedCount = 1024
@@ -20,6 +20,8 @@ package final class ClientProposals {
     private let state: NodeState
     private let proposals: Proposals
     private let reads: Reads
+    /// Memory in bytes of each request that waits for a second check, and their sum.
+    private var waitingByteCounts: [RequestToken: Int] = [:]
     private var waitingByteCount = 0
 
     init(_ state: NodeState, proposals: Proposals, reads: Reads) {
@@ -48,14 +50,22 @@ package final class ClientProposals {
         // This member may be behind: another one may have disarmed the alarm, granted the permission or changed keys.
         let byteCount = Self.memoryByteCount(of: operation, proposal)
         waitingByteCount += byteCount
-        reads.afterCommittedEntries(deadline: state.requestDeadline) { [unowned self] result in
-            waitingByteCount -= byteCount
+        assertAlways(waitingByteCounts.updateValue(byteCount, forKey: token) == nil, "a request waits for one check")
+        // Admission limits the cost of the checks only while their calls exist.
+        reads.afterCommittedEntries(for: token, deadline: state.requestDeadline) { [unowned self] result in
+            endWait(of: token)
             if case .failure(let failure) = result { return state.reject(token, failure.etcdError) }
             guard let error = rejection(of: operation, proposal, sender) else {
                 return proposals.propose(proposal, from: sender, token)
             }
             state.reject(token, error)
         }
+    }
+
+    func cancel(_ token: RequestToken) { endWait(of: token) }
+
+    private func endWait(of token: RequestToken) {
+        waitingByteCount -= waitingByteCounts.removeValue(forKey: token) ?? 0
     }
 
     /// Returns the memory in bytes of a waiting request, which is kept both encoded and decoded.
