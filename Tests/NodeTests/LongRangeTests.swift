@@ -1,9 +1,10 @@
 import EtcdMessages
 import MVCC
-import Node
 import Primitives
 import Store
 import Testing
+
+@testable import Node
 
 /// Ranges that continue in jobs after their first slice.
 @Suite struct LongRangeTests {
@@ -333,6 +334,16 @@ import Testing
             _ = responses.chargeMessage(message, on: RequestToken(CallID(index: index, generation: 0)))
         }
         #expect(responses.usedByteCount == 2 * 4 * 3000)
+    }
+
+    @Test func theErrorOfAWriteShowsWhetherItsResponseWouldFitAlone() throws {
+        let member = try member { $0.responses.maxByteCount = 100_000 }
+        let (responses, token) = (member.node.responses, member.token())
+        let byteCount = responses.maxRecordByteCount(for: token)
+        #expect(responses.rejection(ofRecords: byteCount, for: token) == nil)
+        _ = responses.chargeMessage(Bytes(repeating: 0, count: 99_000), on: member.token())
+        #expect(responses.rejection(ofRecords: byteCount, for: token) == .unreadResponses)
+        #expect(responses.rejection(ofRecords: byteCount + 1, for: token) == .responseTooLarge)
     }
 
     @Test func aResponseThatExceedsTheBudgetOnItsOwnIsRejected() throws {

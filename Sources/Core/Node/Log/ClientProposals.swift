@@ -40,7 +40,7 @@ package final class ClientProposals: Component {
         } catch {
             return state.reject(token, error)
         }
-        guard !hasTooLargeResponse(operation, sender, token) else { return state.reject(token, .responseTooLarge) }
+        if let error = responseRejection(of: operation, sender, token) { return state.reject(token, error) }
         // The error about the size takes precedence.
         guard proposal.payload.count <= state.settings.maxRequestByteCount,
             mayDeleteTooManyKeys(operation, sender) || rejection(of: operation, proposal, sender) != nil
@@ -74,20 +74,22 @@ package final class ClientProposals: Component {
         return 2 * proposal.payload.count + structureByteCount + PendingProposals.overheadByteCount
     }
 
-    /// Returns true if the response to a permitted write would not fit. The client then knows that nothing has changed.
-    private func hasTooLargeResponse(_ operation: RaftOperation, _ sender: Sender, _ token: RequestToken) -> Bool {
+    /// Returns an error if the response to a permitted write would not fit. The client then knows that nothing has
+    /// changed.
+    private func responseRejection(of operation: RaftOperation, _ sender: Sender, _ token: RequestToken) -> EtcdError? {
         let byteCount: Int
         switch operation {
         case .deleteRange(let request) where request.prevKv:
             byteCount = state.mvcc.estimatedByteCount(of: RangeRequest(key: request.key, rangeEnd: request.rangeEnd))
         case .txn(let request) where request.listsRecords:
             // The compares must not cost time or reveal values before the permissions are checked.
-            guard isPermitted(operation, sender) else { return false }
+            guard isPermitted(operation, sender) else { return nil }
             // An error of the store stops the member when it applies the entry.
             byteCount = (try? state.mvcc.minRecordByteCount(of: request)) ?? 0
-        default: return false
+        default: return nil
         }
-        return byteCount > state.responses.maxRecordByteCount(for: token) && isPermitted(operation, sender)
+        guard let error = state.responses.rejection(ofRecords: byteCount, for: token) else { return nil }
+        return isPermitted(operation, sender) ? error : nil
     }
 
     /// Maximum number of bytes that a transaction may rewrite with `ignore_value`. An entry is applied at once, so a

@@ -207,10 +207,20 @@ package final class ResponseBudget: Component {
     /// Returns the maximum number of bytes that the records in the response to a write may have now. They are read at
     /// once while its entry is applied.
     func maxRecordByteCount(for token: RequestToken) -> Int {
+        maxRecordByteCount(for: token, available: settings.maxByteCount - usedByteCount + overdueByteCount)
+    }
+
+    /// Returns the error for a write whose records exceed `maxRecordByteCount`; nil if they fit.
+    func rejection(ofRecords byteCount: Int, for token: RequestToken) -> EtcdError? {
+        guard byteCount > maxRecordByteCount(for: token) else { return nil }
+        let fitsAlone = byteCount <= maxRecordByteCount(for: token, available: settings.maxByteCount)
+        return fitsAlone ? .unreadResponses : .responseTooLarge
+    }
+
+    private func maxRecordByteCount(for token: RequestToken, available: Int) -> Int {
         guard token.requester == .call else { return .max }
         // The buffer of the response is copied when it grows.
         let factor = token.isGateway ? Self.gatewayFactor : 2
-        let available = settings.maxByteCount - usedByteCount + overdueByteCount
         let amplified = settings.amplifiedByteCount / (token.isGateway ? Self.gatewayFactor : 1)
         let permitted = min(max(amplified, storedByteCount), Self.maxMessageByteCount)
         return max(min(available / factor, permitted), settings.minByteCount)

@@ -180,7 +180,7 @@ struct ReadFlood {
             break
         case (_, .success), (.greedyWrite, .failure(.noSpace)), (.greedyRead, .failure(.compacted)): break
         case (.greedyWrite, .failure(.responseTooLarge)), (.greedyWrite, .failure(.overloaded)),
-            (.greedyWrite, .failure(.tooManyRequests)):
+            (.greedyWrite, .failure(.tooManyRequests)), (.greedyWrite, .failure(.unreadResponses)):
             rejected.insert(number.rawValue)
         case (.greedyWrite, .failure(.responseOmitted)), (.greedyRead, .failure(.responseTooLarge)),
             (.greedyRead, .failure(.overloaded)), (.greedyRead, .failure(.unreadResponses)),

@@ -65,7 +65,7 @@ extension ClusterSimulation {
         let (method, message) = call.request.call
         switch limit {
         case .overloaded: return [.range, .put, .deleteRange, .txn].contains(method)
-        case .unreadResponses: return method == .range || method == .txn
+        case .unreadResponses: return [.range, .deleteRange, .txn].contains(method)
         case .responseTooLarge: return method == .deleteRange || method == .txn
         default:
             // The error promises that the request was executed.
