@@ -3,6 +3,7 @@ import base64
 import concurrent.futures
 import contextlib
 import json
+import os
 import socket
 import time
 import urllib.error
@@ -127,6 +128,31 @@ def test_one_write_of_many_keys_with_little_memory(kind):
         assert growth() < 40
 
 
+def peak_memory(server, action):
+    """Returns the highest anonymous memory of a server during an action, in MB."""
+    peak = 0
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        future = pool.submit(action)
+        while concurrent.futures.wait([future], timeout=0.005).not_done:
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # a server that starts has no process yet
+                peak = max(peak, server.memory())
+        future.result()
+    return peak // MB
+
+
+def test_a_start_does_not_copy_the_key_of_every_revision():
+    puts = [{"request_put": {"key": b"%04000d" % number}} for number in range(100)]
+    with Server() as server:
+        with server.client() as client:
+            for _ in range(600):
+                client.call("KV/Txn", success=puts, timeout=60)
+        server.stop()
+        os.remove(server.path("snap", "db.index"))  # it exists, although there are few keys and revisions
+        assert 0 < peak_memory(server, server.start) < 200
+        with server.client() as client:
+            assert client.call("KV/Range", key=b"%04000d" % 7, revision=300)["kvs"][0]["version"] == 299
+
+
 def test_deleting_in_the_largest_parts_fits_beside_a_large_index():
     server = Server(flags=["--max-txn-ops", "10000"])
     server.command[:0] = WITH_LITTLE_MEMORY
@@ -139,13 +165,10 @@ def test_deleting_in_the_largest_parts_fits_beside_a_large_index():
             deleted = next(end for end in range(130, deleted, -1) if not client.rejection("KV/DeleteRange", key=b"k", range_end=b"k%03d" % end, timeout=60))
         client.call("Maintenance/Hash", timeout=60)  # the last commit needs memory, too
 
-    with server, server.client() as client, concurrent.futures.ThreadPoolExecutor(1) as pool:
+    with server, server.client() as client:
         for number in range(130):
             assert client.unary("/etcdserverpb.KV/Txn", puts.replace(b"NNN", b"%03d" % number), timeout=60)[0] == 0
-        deletion = pool.submit(delete)
-        while concurrent.futures.wait([deletion], timeout=0.005).not_done:
-            assert server.memory() < 512 * MB
-        deletion.result()
+        assert peak_memory(server, delete) < 512
 
 
 def test_a_transaction_through_the_gateway_is_limited():

@@ -11,7 +11,11 @@ import Testing
 
     /// Expects that the builder creates the same index as individual insertions.
     func compare(_ keys: [Bytes], isTombstone: (Int) -> Bool = { _ in false }) {
-        var builder = KeyIndexBuilder()
+        for byteCount in [.max, 20 * keys.count] { compare(keys, batchByteCount: byteCount, isTombstone) }
+    }
+
+    private func compare(_ keys: [Bytes], batchByteCount: Int, _ isTombstone: (Int) -> Bool) {
+        var builder = KeyIndexBuilder(batchByteCount: batchByteCount)
         var expected = KeyIndex()
         for (number, key) in keys.enumerated() {
             let change = change(number + 2, isTombstone: isTombstone(number))
@@ -20,7 +24,7 @@ import Testing
         }
         let index = builder.build()
         #expect(index.brokenInvariant() == nil)
-        #expect(index.liveCount == expected.liveCount)
+        #expect(index.liveCount == expected.liveCount && index.root.usage == expected.root.usage)
         let names = index.allKeys()
         #expect(names == expected.allKeys())
         for name in names {
@@ -31,7 +35,7 @@ import Testing
     }
 
     @Test func noKeysResultInAnEmptyIndex() {
-        let index = KeyIndexBuilder().build()
+        let index = KeyIndexBuilder(batchByteCount: .max).build()
         #expect(index.allKeys() == [] && index.brokenInvariant() == nil && index.liveCount == 0)
     }
 

@@ -133,6 +133,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case mvccIndexLoaded
     /// A start applied later changes to an index file.
     case mvccIndexUpdated
+    /// The index was built from several batches of records.
+    case mvccIndexBatchInserted
     /// A start ignored an intact index file that did not match the records.
     case mvccIndexRejected
     /// The statistics of a prefix used the sums of a subtree without recent writes.

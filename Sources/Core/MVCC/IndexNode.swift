@@ -95,7 +95,8 @@ final class IndexNode: @unchecked Sendable {
             let index = isAppended ? count - 1 : count / 2
             right.keys = keys.split(at: index)
             right.entries = Array(entries[index...])
-            entries.removeSubrange(index...)
+            // The copy frees the capacity, which has just doubled.
+            entries = Array(entries[..<index])
             return (Self.separator(keys[keys.count - 1], right.keys[0]), right)
         }
         let index = isAppended ? count - 2 : count / 2

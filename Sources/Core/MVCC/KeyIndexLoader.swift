@@ -96,8 +96,8 @@ struct KeyIndexLoader {
     }
 }
 
-/// Builds an index from many records at once. It collects the records in revision order, sorts them by key, and fills
-/// the leaves one after the other.
+/// Builds an index from records in revision order. It collects them in batches, and sorts each batch by key. The first
+/// batch fills the leaves one after the other, and the later ones are inserted.
 ///
 /// This is faster than inserting the records one by one: each insertion would access a random leaf and spend most of
 /// its time waiting for memory.
@@ -110,22 +110,55 @@ struct KeyIndexBuilder {
         var version: Int64
     }
 
-    /// The concatenated keys of all records.
+    /// Memory in bytes of a record in a batch and in its sort, without the key.
+    private static let recordByteCount = MemoryLayout<Record>.stride + 32
+
+    private let batchByteCount: Int
+    /// The earlier batches; nil during the first one.
+    private var index: KeyIndex?
+    /// The concatenated keys of all records in the batch.
     private var keys: Bytes = []
     private var records: [Record] = []
+
+    /// - Parameter batchByteCount: Maximum memory of a batch. It has a copy of the key for each record, so a single
+    ///   batch could need many times the memory of the index.
+    init(batchByteCount: Int) {
+        self.batchByteCount = batchByteCount
+    }
 
     /// Adds a record.
     ///
     /// - Precondition: The record is newer than all records added before.
     mutating func add(_ change: KeyChange, key: RawSpan, createRevision: Int64, version: Int64) {
+        if keys.count + records.count * Self.recordByteCount >= batchByteCount {
+            index = takeIndex()
+            keys.removeAll(keepingCapacity: true)
+            records.removeAll(keepingCapacity: true)
+        }
         keys.append(contentsOf: key)
         records.append(
             Record(keyEnd: keys.count, change: change, createRevision: createRevision, version: version))
     }
 
     /// Returns the index of all added records.
-    func build() -> KeyIndex {
+    consuming func build() -> KeyIndex { takeIndex() }
+
+    /// Removes the index of the earlier batches, and returns it with the records of the current one.
+    private mutating func takeIndex() -> KeyIndex {
         let order = KeySort.sortedOrder(count: records.count, keys: keys) { range(of: $0) }
+        guard var index = index.take() else { return load(order) }
+        reached(.mvccIndexBatchInserted)
+        var key: Bytes = []
+        for position in order {
+            let record = records[position]
+            key.replaceSubrange(key.indices, with: keys[range(of: position)])
+            index.append(record.change, to: key, createRevision: record.createRevision, version: record.version)
+        }
+        return index
+    }
+
+    /// - Parameter order: The positions of the records, sorted by key.
+    private func load(_ order: [Int]) -> KeyIndex {
         var loader = KeyIndexLoader()
         var next = 0
         while next < order.count {

@@ -42,6 +42,9 @@ extension MVCCStore {
         }
     }
 
+    /// Number of records in the index, including earlier versions and deletions.
+    package var recordCount: Int { index.root.usage.recordCount }
+
     /// Returns the current index for saving; nil during a compaction, while it differs from the records.
     package var indexFile: IndexFile? {
         hasPendingCompaction ? nil : IndexFile(index: index, compactedRevision: compactedRevision)
@@ -79,7 +82,7 @@ extension MVCCStore {
     }
 
     private func buildIndex(_ report: (RestoreProgress) -> Void) throws(MVCCError) {
-        var builder = KeyIndexBuilder()
+        var builder = KeyIndexBuilder(batchByteCount: min(32 << 20, store.sizeInUseByteCount / 2))
         try scanChanges(report) { builder.add($0, key: $1, createRevision: $2.createRevision, version: $2.version) }
         index = builder.build()
     }

@@ -99,14 +99,14 @@ struct PackedKeys: Sendable {
         ends.append(contentsOf: other.ends.lazy.map { $0 + base })
     }
 
-    /// Removes the keys from `index` on and returns them.
+    /// Removes the keys from `index` on and returns them. Neither part keeps spare capacity.
     mutating func split(at index: Int) -> PackedKeys {
         let position = start(of: index)
         var tail = PackedKeys()
         tail.bytes = Bytes(bytes[position...])
         tail.ends = ends[index...].map { $0 - UInt32(position) }
-        bytes.removeSubrange(position...)
-        ends.removeSubrange(index...)
+        bytes = Bytes(bytes[..<position])
+        ends = Array(ends[..<index])
         return tail
     }
 }

@@ -81,8 +81,8 @@ package struct NodeSettings: Sendable {
     package var responses = ResponseSettings()
     /// Number of records of a compaction that the loop thread reads, in about 0.3 ms. Another thread reads the rest.
     package var compactionSliceCount = 100
-    /// Number of keys and revisions from which on the key index is saved. A smaller index is rebuilt in milliseconds.
-    package var indexFileRecordCount: Int64 = 50_000
+    /// Number of records from which on the key index is saved. A smaller index is rebuilt in milliseconds.
+    package var indexFileRecordCount = 50_000
     /// Time in nanoseconds between two saves. A saved index is stale once a later revision is compacted, and Kubernetes
     /// keeps the revisions of five minutes.
     package var indexFileIntervalNanoseconds: UInt64 = 240_000_000_000

@@ -34,9 +34,7 @@ package final class IndexCheckpoints: Component {
     /// True if the store is large, or was: the names of deleted keys should not stay in an old file.
     private var isWorthwhile: Bool {
         let mvcc = state.mvcc
-        return saved != nil || mvcc.indexOrigin != .rebuilt
-            || Int64(mvcc.keyCount) + mvcc.currentRevision - mvcc.compactedRevision
-                >= state.settings.indexFileRecordCount
+        return saved != nil || mvcc.indexOrigin != .rebuilt || mvcc.recordCount >= state.settings.indexFileRecordCount
     }
 
     /// True until the job of the last `begin` has been emitted.

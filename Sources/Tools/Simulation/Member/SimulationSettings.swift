@@ -101,7 +101,7 @@ package struct SimulationSettings: Equatable, Sendable {
         guard largeKeyCount > 0 else { return settings }
         settings.rangeSlice.keyCount = largeKeyCount
         settings.compactionSliceCount = largeKeyCount
-        settings.indexFileRecordCount = Int64(largeKeyCount)
+        settings.indexFileRecordCount = largeKeyCount
         settings.indexFileIntervalNanoseconds = 3 * commitIntervalNanoseconds
         settings.responses.lendingByteCount = 30
         settings.responses.minByteCount = 200
