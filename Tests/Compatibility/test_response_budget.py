@@ -153,22 +153,27 @@ def test_a_start_does_not_copy_the_key_of_every_revision():
             assert client.call("KV/Range", key=b"%04000d" % 7, revision=300)["kvs"][0]["version"] == 299
 
 
-def test_deleting_in_the_largest_parts_fits_beside_a_large_index():
+@pytest.mark.parametrize("part_count, lease, has_watcher", [(130, 0, False), (100, 7, False), (100, 0, True)], ids=["keys", "a lease", "a watcher"])
+def test_deleting_in_the_largest_parts_fits_beside_a_large_index(part_count, lease, has_watcher):
     server = Server(flags=["--max-txn-ops", "10000"])
     server.command[:0] = WITH_LITTLE_MEMORY
-    puts = encode("etcdserverpb.TxnRequest", {"success": [{"request_put": {"key": b"kNNN%076d" % number}} for number in range(10_000)]})
+    puts = encode("etcdserverpb.TxnRequest", {"success": [{"request_put": {"key": b"kNNN%076d" % number, "value": bytes(60), "lease": lease}} for number in range(10_000)]})
 
     def delete():
         """Tries smaller and smaller parts, as the error advises."""
         deleted = 0
-        while deleted < 130:
-            deleted = next(end for end in range(130, deleted, -1) if not client.rejection("KV/DeleteRange", key=b"k", range_end=b"k%03d" % end, timeout=60))
+        while deleted < part_count:
+            deleted = next(end for end in range(part_count, deleted, -1) if not client.rejection("KV/DeleteRange", key=b"k", range_end=b"k%03d" % end, prev_kv=has_watcher, timeout=60))
         client.call("Maintenance/Hash", timeout=60)  # the last commit needs memory, too
 
     with server, server.client() as client:
-        for number in range(130):
+        client.call("Lease/LeaseGrant", ID=7, TTL=3600)
+        for number in range(part_count):
             assert client.unary("/etcdserverpb.KV/Txn", puts.replace(b"NNN", b"%03d" % number), timeout=60)[0] == 0
-        assert peak_memory(server, delete) < 512
+        watch = {"create_request": {**ALL_KEYS, "prev_kv": True}}
+        with unread(server, "/etcdserverpb.Watch/Watch", "etcdserverpb.WatchRequest", watch, count=int(has_watcher)):
+            assert wait_until(lambda: server.metric("etcd_debugging_mvcc_watcher_total") == has_watcher)
+            assert peak_memory(server, delete) < 420  # other clients need memory, too
 
 
 def test_a_transaction_through_the_gateway_is_limited():

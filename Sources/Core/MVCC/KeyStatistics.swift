@@ -112,11 +112,13 @@ struct KeyUsage: Equatable {
     /// Memory of the index in bytes for a key, without the key itself, and for each record. This is the measured memory
     /// of a key with two records, so that a deletion adds little to the estimate.
     private static let indexOverhead = (key: 72, record: 24)
+    /// Memory in bytes of a key in the set of its lease, without the key itself.
+    private static let leaseOverhead = 72
 
     /// Length in bytes of the current records, and of their keys.
     var liveByteCount = 0
     var liveKeyByteCount = 0
-    /// Estimated memory of the index in bytes.
+    /// Estimated memory in bytes of the index, and of the keys that are attached to leases.
     var indexByteCount = 0
     /// Number and length in bytes of all records, including earlier versions and deletions.
     var recordCount = 0
@@ -131,10 +133,12 @@ struct KeyUsage: Equatable {
         if !change.isTombstone {
             liveByteCount += change.byteCount
             liveKeyByteCount += keyByteCount
+            if change.hasLease { indexByteCount += Self.leaseOverhead + keyByteCount }
         }
         if let previous, !previous.isTombstone {
             if !Canary.usageKeepsReplacedRecords.isChosen { liveByteCount -= previous.byteCount }
             liveKeyByteCount -= keyByteCount
+            if previous.hasLease { indexByteCount -= Self.leaseOverhead + keyByteCount }
         }
         indexByteCount += Self.indexOverhead.record + (previous == nil ? Self.indexOverhead.key + keyByteCount : 0)
         recordCount += 1

@@ -4,7 +4,7 @@ package import Primitives
 /// The sizes of requests before their execution, from the sums of the index. Their time does not depend on the number
 /// of keys in a range.
 extension MVCCStore {
-    /// Estimated memory of the key index in bytes.
+    /// Estimated memory in bytes of the key index, and of the keys that are attached to leases.
     package var indexByteCount: Int { index.root.usage.indexByteCount }
 
     /// Returns the length in bytes of a key's current record; 0 if it has none.

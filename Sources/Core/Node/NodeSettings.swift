@@ -150,7 +150,7 @@ package struct NodeSettings: Sendable {
     /// Reduces the limits for a machine or a container with this much memory.
     package mutating func limit(toMemoryByteCount byteCount: Int) {
         responses = ResponseSettings(memoryByteCount: byteCount)
-        maxDeletionByteCount = byteCount / 2
+        maxDeletionByteCount = (byteCount - responses.maxByteCount) / 2
         commitByteCount = min(commitByteCount, byteCount / 64)
         maxPendingLogByteCount = min(maxPendingLogByteCount, byteCount / 5)
         snapshotByteCount = min(snapshotByteCount, byteCount / 8)

@@ -240,23 +240,23 @@ package final class WatchHub {
     /// Publishes the changes of a log entry, in order. Must be called after each entry, before the next one is applied.
     package func publish(_ changes: [RecordChange]) throws(MVCCError) {
         guard live.count > 0 else { return }
+        var exceedsLog = false
         for change in changes {
             let event = try KeyEvent(change)
             matches.removeAll(keepingCapacity: true)
             live.collect(event.key, into: &matches)
-            if !matches.isEmpty { try publish(event) }
+            if !matches.isEmpty { try publish(event, readsPrevious: !exceedsLog) }
+            exceedsLog = exceedsLog || log.byteCount > settings.maxLogByteCount
+            // The watchers then read the revision from history.
+            if exceedsLog { log.removeAll() }
         }
         matches.removeAll(keepingCapacity: true)
-        guard log.byteCount > settings.maxLogByteCount else {
-            return log.trim(byteCount: settings.logByteCount, eventCount: settings.logEventCount)
-        }
-        // Some previous records are missing, so the watchers must read the revision from history.
-        reached(.watchRevisionExceededLog)
-        log.removeAll()
+        if exceedsLog { return reached(.watchRevisionExceededLog) }
+        log.trim(byteCount: settings.logByteCount, eventCount: settings.logEventCount)
     }
 
     /// Adds an event to the log, and records its number for each watcher in `matches` that wants it.
-    private func publish(_ event: KeyEvent) throws(MVCCError) {
+    private func publish(_ event: KeyEvent, readsPrevious: Bool) throws(MVCCError) {
         var isWanted = false
         var wantsPrevious = false
         for watcher in matches where watcher.wants(isDeletion: event.isDeletion, revision: event.revision.main) {
@@ -264,8 +264,7 @@ package final class WatchHub {
             wantsPrevious = wantsPrevious || watcher.wantsPrevious
         }
         guard isWanted else { return }
-        let previous =
-            wantsPrevious && log.byteCount <= settings.maxLogByteCount ? try mvcc.previousRecord(of: event) : nil
+        let previous = wantsPrevious && readsPrevious ? try mvcc.previousRecord(of: event) : nil
         let sequence = log.append(WatchEvent(event: event, previous: previous))
         for watcher in matches where watcher.wants(isDeletion: event.isDeletion, revision: event.revision.main) {
             if !watcher.hasLogEvents { waitingCount += 1 }

@@ -112,11 +112,11 @@ package final class ClientProposals: Component {
         return room < state.raft.log.pendingByteCount && mayHaveTooLargeChanges(operation) ? .tooManyRequests : nil
     }
 
-    /// Half of the memory that the key index leaves. Small deletions are always possible, because only they can make
-    /// the index smaller.
+    /// Half of the memory that the responses and the key index leave. Small deletions are always possible, because only
+    /// they can make the index smaller.
     private var maxDeletionByteCount: Int {
         let byteCount = state.settings.maxDeletionByteCount
-        return max(byteCount - state.mvcc.indexByteCount / 2, byteCount / 32)
+        return max(byteCount - state.mvcc.indexByteCount / 2, byteCount / 24)
     }
 
     /// Returns true if a permitted request exceeds `maxDeletionByteCount` with all its branches.
