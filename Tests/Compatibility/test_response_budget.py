@@ -108,6 +108,13 @@ def test_a_write_is_not_rejected_for_records_that_it_does_not_return(operations)
         assert len(client.call("KV/Txn", success=[MARK] + operations)["responses"]) == 1 + len(operations)
 
 
+@pytest.mark.parametrize("fields", [{"limit": 8}, {"limit": 7, "sort_order": 2}, {"limit": 7, "sort_target": 3}], ids=str)
+def test_a_write_with_limited_ranges_is_rejected_before_it_deletes_them(fields):
+    with filled(MB, WITH_LITTLE_MEMORY) as (_, client, _):
+        assert "etcdserver: response is too large" in client.rejection("KV/Txn", success=[MARK] + ranges(20, **fields) + [{"request_delete_range": ALL_KEYS}])
+        assert client.call("KV/Range", count_only=True, **ALL_KEYS)["count"] == 8
+
+
 @pytest.mark.parametrize("kind", ["sort", "deletion"])
 def test_one_write_of_many_keys_with_little_memory(kind):
     server = Server(flags=["--max-txn-ops", "10000"])

@@ -80,8 +80,8 @@ import Testing
         #expect(bench.mvcc.estimatedByteCount(of: request) == unsorted + 300 * 56)
     }
 
-    /// A write is rejected by this number, so it must never be too high.
-    @Test func noTransactionFitsIntoLessThanItsMinimum() throws {
+    /// A write is rejected by this number, so it must not be too high.
+    @Test func noTransactionFitsIntoLessThanItsEstimate() throws {
         let bench = try Bench()
         var entropy = SeededEntropy(seed: 1)
         func key() -> String { "\(entropy.below(10))" }
@@ -98,7 +98,8 @@ import Testing
             default:
                 return .range(key(), to: "a") {
                     $0.limit = Int64(entropy.below(8))
-                    $0.sortTarget = [.key, .key, .mod, .value][entropy.below(4)]
+                    $0.sortOrder = entropy.pick([.ascend, .descend])
+                    if $0.limit == 0 { $0.sortTarget = entropy.pick([.key, .mod, .value]) }
                 }
             }
         }
@@ -106,7 +107,7 @@ import Testing
         for _ in 0..<1500 {
             for _ in 0..<4 { try bench.put(key(), String(repeating: "v", count: entropy.below(2) * 2000)) }
             let txn = TxnRequest([], (0...entropy.below(3)).map { _ in operation() })
-            let byteCount = try bench.mvcc.minRecordByteCount(of: txn)
+            let byteCount = try bench.mvcc.estimatedRecordByteCount(of: txn)
             guard byteCount > 0 else { continue }
             checkedCount += 1
             let error = #expect(throws: MVCCError.self, "\(txn)") {
@@ -115,6 +116,21 @@ import Testing
             #expect(error?.etcdError == .responseOmitted)
         }
         #expect(checkedCount > 400)
+    }
+
+    @Test(arguments: [.ascend, .descend] as [SortOrder]) func theRecordsWithinALimitAreCountedExactly(order: SortOrder)
+        throws
+    {
+        let bench = try Bench()
+        for number in 100..<500 { try bench.put("\(number)", String(repeating: "v", count: number)) }
+        try bench.delete("25", to: "35")
+        var (request, operation) = (RangeRequest(key: Bytes(text: "15"), rangeEnd: [0]), RequestOp())
+        for limit: Int64 in [1, 64, 170, 249, 250] {
+            (request.limit, request.sortOrder) = (limit, order)
+            operation.request = .range(request)
+            let byteCount = try bench.range(request).kvs.reduce(0) { $0 + $1.encoded().count }
+            #expect(try bench.mvcc.estimatedRecordByteCount(of: TxnRequest([], [operation])) == byteCount)
+        }
     }
 
     @Test func estimatesRespectTheLimit() throws {

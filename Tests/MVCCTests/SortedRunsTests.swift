@@ -53,14 +53,14 @@ import Testing
         }
     }
 
-    @Test func theMinimumOfAWriteExcludesItsSorts() throws {
+    @Test func theEstimateOfAWriteExcludesItsSorts() throws {
         let bench = try Bench()
         for number in 100..<200 { try bench.put("\(number)") }
         var (request, operation) = (RangeRequest(key: [0], rangeEnd: [0]), RequestOp())
         let recordByteCount = bench.mvcc.estimatedByteCount(of: request)
         request.sortOrder = .descend
         operation.request = .range(request)
-        let estimate = try bench.mvcc.minRecordByteCount(of: TxnRequest([], [operation, operation]))
+        let estimate = try bench.mvcc.estimatedRecordByteCount(of: TxnRequest([], [operation, operation]))
         #expect(estimate == 2 * recordByteCount)
     }
 

@@ -76,8 +76,25 @@ struct KeyIndex: Sendable {
         return total
     }
 
+    /// Returns the length in bytes of the current records of the first `count` live keys.
+    func liveByteCount(ofFirst count: Int) -> Int {
+        var node = root
+        var remaining = count
+        var byteCount = 0
+        while !node.isLeaf {
+            var index = 0
+            while index < node.count - 1, node.liveCounts[index] <= remaining {
+                remaining -= node.liveCounts[index]
+                byteCount += node.children[index].usage.liveByteCount
+                index += 1
+            }
+            node = node.children[index]
+        }
+        return node.entries.filter(\.isLive).prefix(remaining).reduce(byteCount) { $0 + $1.newest.byteCount }
+    }
+
     /// Returns the number of live keys that sort before `key`.
-    private func rank(_ key: Bytes) -> Int {
+    func rank(_ key: Bytes) -> Int {
         var node = root
         var rank = 0
         while !node.isLeaf {

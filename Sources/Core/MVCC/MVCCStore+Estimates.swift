@@ -28,9 +28,11 @@ extension MVCCStore {
         return bytesPerKey * keys.count + copiesPerKey * keys.keyByteCount
     }
 
-    /// Returns a lower bound of the `RecordAllowance` that a transaction would need now. Single keys, and ranges whose
-    /// size the index does not know, count as empty. This includes all ranges after the deletion of a range.
-    package func minRecordByteCount(of request: TxnRequest) throws(MVCCError) -> Int {
+    /// Estimates the `RecordAllowance` that a transaction would need now. Single keys, and ranges whose size the index
+    /// does not know, count as empty. This includes all ranges after the deletion of a range.
+    ///
+    /// The result is a lower bound, unless a range has a limit and is not sorted by key.
+    package func estimatedRecordByteCount(of request: TxnRequest) throws(MVCCError) -> Int {
         var byteCount = 0
         var deletions: [DeleteRangeRequest] = []
         // Each earlier write of a single key may have added a key to any range, or replaced one of its records.
@@ -39,10 +41,7 @@ extension MVCCStore {
         try previewOperations(of: request) { operation in
             switch operation {
             case .range(let range) where range.readsCurrentRecords && deletions.isEmpty:
-                let keys = liveKeys(in: KeyRange(range))
-                // The records within a limit can be much shorter than the average.
-                guard range.limit <= 0 || keys.count + putCount <= range.limit else { break }
-                byteCount += max(0, keys.recordByteCount - replacedByteCount)
+                byteCount += max(0, returnedByteCount(of: range, addedCount: putCount) - replacedByteCount)
             case .deleteRange(let deletion) where !deletion.rangeEnd.isEmpty: deletions.append(deletion)
             case .deleteRange(let deletion): replacedByteCount += recordByteCount(of: deletion.key)
             case .put(let put):
@@ -53,6 +52,17 @@ extension MVCCStore {
         }
         let unreturnedByteCount = replacedByteCount + liveKeys(in: deletions.filter { !$0.prevKv }).recordByteCount
         return byteCount + max(0, liveKeys(in: deletions).recordByteCount - unreturnedByteCount)
+    }
+
+    /// Returns the length in bytes of the current records that stay within a range's limit if some keys are added.
+    private func returnedByteCount(of request: RangeRequest, addedCount: Int) -> Int {
+        let keys = liveKeys(in: KeyRange(request))
+        let count = request.limit > 0 ? max(0, Int(request.limit) - addedCount) : keys.count
+        guard count < keys.count else { return keys.recordByteCount }
+        // The average can reject a write that would fit. That does less harm than to execute it without a response.
+        guard request.sortTarget == .key else { return keys.recordByteCount / keys.count * count }
+        let first = index.rank(request.key) + (request.sortOrder == .descend ? keys.count - count : 0)
+        return index.liveByteCount(ofFirst: first + count) - index.liveByteCount(ofFirst: first)
     }
 
     private func liveKeys(in range: KeyRange) -> LiveKeys {

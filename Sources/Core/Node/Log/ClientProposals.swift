@@ -85,7 +85,7 @@ package final class ClientProposals: Component {
             // The compares must not cost time or reveal values before the permissions are checked.
             guard isPermitted(operation, sender) else { return nil }
             // An error of the store stops the member when it applies the entry.
-            byteCount = (try? state.mvcc.minRecordByteCount(of: request)) ?? 0
+            byteCount = (try? state.mvcc.estimatedRecordByteCount(of: request)) ?? 0
         default: return nil
         }
         guard let error = state.responses.rejection(ofRecords: byteCount, for: token) else { return nil }
