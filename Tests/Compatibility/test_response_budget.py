@@ -247,6 +247,20 @@ def test_unread_responses_share_a_quarter_of_the_memory(path, request_type, requ
         assert wait_until(lambda: not client.rejection("KV/Range", key=b"k000000", range_end=b"k000100"), 60)
 
 
+def test_watches_of_scattered_events_in_one_revision_need_little_memory():
+    """Each of 1,000 watches wants every second one of 40,000 events."""
+    server = Server(flags=["--max-txn-ops", "40000"])
+    server.command[:0] = WITH_LITTLE_MEMORY
+    watch = encode("etcdserverpb.WatchRequest", {"create_request": {**ALL_KEYS, "start_revision": 2}})
+    block = headers({**REQUEST, ":path": "/etcdserverpb.Watch/Watch"})
+    with server, server.client() as client, socket.create_connection(tuple(server.endpoint.split(":")), timeout=60) as connection:
+        client.call("KV/Txn", success=[{"request_put": {"key": b"%c%05d" % (b"km"[number % 2], number)}} for number in range(40_000)], timeout=60)
+        growth = memory_growth(server)
+        connection.sendall(START + b"".join(call(2 * number + 1, block, message(watch) * 10) for number in range(100)))
+        assert wait_until(lambda: server.metric("etcd_debugging_mvcc_events_total") >= 100 * 20_000, 120)
+        assert server.metric("etcd_debugging_mvcc_watcher_total") == 1000 and growth() < 200
+
+
 def test_a_list_overtakes_those_of_a_client_that_does_not_read():
     """About five of the unread lists start every five seconds."""
     with filled(1000, WITH_LITTLE_MEMORY) as (server, client, _), unread(server, "/etcdserverpb.KV/Range", "etcdserverpb.RangeRequest", ALL_KEYS, 30, "127.0.0.2"):

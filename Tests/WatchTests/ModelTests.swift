@@ -74,6 +74,7 @@ private final class WatchModel {
         settings.heldByteCount = 100 + entropy.below(1000)
         settings.heldEventCount = 1 + entropy.below(8)
         settings.fragmentByteCount = 300
+        if seed % 4 == 0 { settings.deferredRunCount = 1 }
         if seed % 2 == 0 { (settings.heldByteCount, settings.sharedHeldByteCount) = (settings.heldByteCount / 4, 400) }
         bench = try WatchBench(settings: settings)
     }

@@ -91,8 +91,10 @@ extension WatchHub {
     /// Replaces the held events of a revision with their positions. The scan adds the other positions of this revision.
     private func beginDeferral(at revision: Revision, of watcher: Watcher) {
         let keptCount = watcher.held.lastIndex { $0.revision < revision.main }.map { $0 + 1 } ?? 0
-        for held in watcher.held[keptCount...] { watcher.recordDeferred(sub: held.event.revision.sub) }
-        watcher.recordDeferred(sub: revision.sub)
+        for held in watcher.held[keptCount...] {
+            watcher.recordDeferred(sub: held.event.revision.sub, limit: settings.deferredRunCount)
+        }
+        watcher.recordDeferred(sub: revision.sub, limit: settings.deferredRunCount)
         release(watcher.held[keptCount...], of: watcher)
         watcher.held = Array(watcher.held[..<keptCount])
         watcher.nextRevision = revision.main
@@ -119,6 +121,10 @@ extension WatchHub {
             for run in runs where !Canary.deferredRevisionSkipped.isChosen {
                 try mvcc.scanHistory(from: revision, sub: run.lowerBound) { head, record in
                     guard head.revision <= Revision(main: revision, sub: run.upperBound) else { return false }
+                    guard watcher.covers(head.key), watcher.wants(isDeletion: head.isDeletion, revision: revision)
+                    else {
+                        return true
+                    }
                     hold(WatchEvent(event: KeyEvent(head, record: Bytes(copying: record))), for: watcher)
                     byteCount += record.byteCount
                     return byteCount <= maxByteCount
@@ -214,7 +220,9 @@ extension WatchHub {
             && watcher.wants(isDeletion: head.isDeletion, revision: revision)
         {
             guard watcher.deferredRuns.isEmpty else {
-                if revision == watcher.nextRevision { watcher.recordDeferred(sub: head.revision.sub) }
+                if revision == watcher.nextRevision {
+                    watcher.recordDeferred(sub: head.revision.sub, limit: settings.deferredRunCount)
+                }
                 continue
             }
             let hasEventOfRevision = watcher.held.last?.revision == revision

@@ -39,6 +39,8 @@ package struct WatchSettings: Equatable, Sendable {
     /// Maximum total size in bytes of the unsent history events that exceed the limits of their streams: the rest of a
     /// large revision, or a full fragment for watches that allow fragments.
     package var sharedHeldByteCount = 32 << 20
+    /// Maximum number of runs of adjacent events that a watch stores for a revision that exceeds this memory.
+    package var deferredRunCount = 32
     /// Size in bytes of the history events that each stream may hold without the shared memory. A stream that is almost
     /// full can still add a small revision.
     var reservedHeldByteCount: Int { 2 * heldByteCount }

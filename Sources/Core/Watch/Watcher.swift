@@ -59,7 +59,8 @@ final class Watcher {
     var held: [WatchEvent] = []
     /// Number of the history scan that this watcher left because its stream was full.
     var blockedScan: UInt64 = 0
-    /// The sub revisions of the events in a deferred revision, so that no second search is necessary.
+    /// The sub revisions of the events in a deferred revision, so that no second search is necessary. The last run can
+    /// include other events.
     private(set) var deferredRuns: [ClosedRange<Int64>] = []
     /// True if the current `HistoryJob` searches for the keys of this watcher.
     var isInJob = false
@@ -116,9 +117,11 @@ final class Watcher {
         }
     }
 
-    /// Notes the next event of the deferred revision.
-    func recordDeferred(sub: Int64) {
-        guard let last = deferredRuns.last, last.upperBound + 1 == sub else { return deferredRuns.append(sub...sub) }
+    /// Notes the next event of the deferred revision. Once there are `limit` runs, it extends the last one.
+    func recordDeferred(sub: Int64, limit: Int) {
+        guard let last = deferredRuns.last, last.upperBound + 1 == sub || deferredRuns.count >= limit else {
+            return deferredRuns.append(sub...sub)
+        }
         deferredRuns[deferredRuns.count - 1] = last.lowerBound...sub
     }
 

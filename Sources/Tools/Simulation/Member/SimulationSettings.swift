@@ -51,6 +51,7 @@ package struct SimulationSettings: Equatable, Sendable {
         settings.heldByteCount = 2000
         settings.heldEventCount = 5
         settings.sharedHeldByteCount = 6000
+        settings.deferredRunCount = 1
         return settings
     }
     /// Percentage of requests that are defragmentations or snapshots.
