@@ -135,6 +135,22 @@ def test_one_write_of_many_keys_with_little_memory(kind):
         assert growth() < 40
 
 
+def test_the_limit_of_deletions_reveals_only_readable_keys():
+    with filled(MB, WITH_LITTLE_MEMORY) as (_, client, _):
+        for number in range(60):
+            client.call("KV/Put", key=b"k%02d" % number + bytes(MB))
+        for name, permission in ("root", 2), ("owner", 2), ("writer", 1):
+            client.call("Auth/UserAdd", name=name, password="secret")
+            client.call("Auth/RoleAdd", name=name)
+            client.call("Auth/RoleGrantPermission", name=name, perm={"permType": permission, "key": b"k", "range_end": b"n"})
+            client.call("Auth/UserGrantRole", user=name, role=name)
+        client.call("Auth/AuthEnable")
+        probe = encode("etcdserverpb.TxnRequest", {"success": [{"request_delete_range": ALL_KEYS}, {"request_put": {"key": b"mark", "lease": 1}}]})
+        for name, error in ("owner", "deletes too many keys"), ("writer", "lease not found"):
+            token = client.call("Auth/Authenticate", name=name, password="secret")["token"]
+            assert error in str(client.unary("/etcdserverpb.KV/Txn", probe, metadata=[("token", token)]))
+
+
 def peak_memory(server, action):
     """Returns the highest anonymous memory of a server during an action, in MB."""
     peak = 0

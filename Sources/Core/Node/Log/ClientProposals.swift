@@ -128,8 +128,7 @@ package final class ClientProposals: Component {
             default: []
             }
         // Counting must not cost time or reveal keys before the permissions are checked.
-        return !deletions.isEmpty && isPermitted(operation, sender)
-            && state.mvcc.memoryByteCount(of: deletions) > maxDeletionByteCount
+        return !deletions.isEmpty && isPermitted(operation, sender) && areTooLarge(deletions, sender)
     }
 
     /// Returns true if a permitted request would exceed `maxDeletionByteCount` now.
@@ -138,7 +137,15 @@ package final class ClientProposals: Component {
         guard case .txn(let request) = operation else { return true }
         // An error of the store stops the member when it applies the entry.
         let deletions = (try? state.mvcc.deletions(of: request)) ?? []
-        return state.mvcc.memoryByteCount(of: deletions) > maxDeletionByteCount
+        return areTooLarge(deletions, sender)
+    }
+
+    /// Counts only the ranges that the sender may read. Requests near the limit would reveal the names of other keys.
+    private func areTooLarge(_ deletions: [DeleteRangeRequest], _ sender: Sender) -> Bool {
+        let readable = deletions.filter {
+            isPermitted(.range(RangeRequest(key: $0.key, rangeEnd: $0.rangeEnd)), sender)
+        }
+        return state.mvcc.memoryByteCount(of: readable) > maxDeletionByteCount
     }
 
     private func isPermitted(_ operation: RaftOperation, _ sender: Sender) -> Bool {
