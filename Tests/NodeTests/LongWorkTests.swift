@@ -18,6 +18,23 @@ import Testing
         return member
     }
 
+    /// An operator repeats a compaction after a timeout, and defragments as soon as it returns.
+    @Test func aRepeatedPhysicalCompactionWaitsForTheFirst() throws {
+        var settings = TestMember.settings
+        settings.compactionBatchCount = 10
+        let member = try memberWithVersions(settings)
+        let tokens = [50, 50, 500].map { member.compact($0, physical: true) }
+        while !member.logJobs.isEmpty { member.runLog() }
+        #expect(!member.hasResponse(tokens[1]) && member.reply(to: tokens[2]) == .failure(.futureRev))
+        member.node.cancel(tokens[0])
+        for _ in 0..<100 where !member.hasResponse(tokens[1]) {
+            member.advance(milliseconds: 10)
+            member.settle()
+        }
+        #expect(member.reply(to: tokens[1]) == .failure(.compacted) && !member.hasResponse(tokens[0]))
+        #expect(try TestMember.withStore(on: member.crashed()) { try $0.recordCount(.key) } == 14)
+    }
+
     @Test func aPhysicalCompactionCompletesAfterItsCommit() throws {
         var settings = TestMember.settings
         settings.compactionBatchCount = 10

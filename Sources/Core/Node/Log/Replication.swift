@@ -171,9 +171,9 @@ final class Replication: Component {
         defer { if let change = outcome.leaseChange { leases.applied(change) } }
         guard let waiter = proposals.take(outcome.requestID) else { return }
         if let revision = outcome.physicalCompaction, case .client(let token) = waiter,
-            case .success(let response) = outcome.result
+            outcome.result != .failure(.futureRev)
         {
-            compactions.respond(token, response, afterCompactionOf: revision)
+            compactions.respond(token, outcome.result, afterCompactionOf: revision)
         } else {
             proposals.complete(waiter, outcome.result)
         }

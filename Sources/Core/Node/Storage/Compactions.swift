@@ -1,4 +1,5 @@
 internal import Apply
+internal import DequeModule
 internal import EtcdMessages
 internal import MVCC
 internal import Primitives
@@ -7,22 +8,18 @@ internal import Store
 
 /// Removes compacted revisions in slices, and proposes automatic compactions (`--auto-compaction-retention`).
 final class Compactions: Component {
-    /// A request that is complete once the removal of the records is committed to the backend (`physical`).
-    private struct Waiter {
-        var token: RequestToken
-        var response: EncodedResponse
-        /// Revision up to which to compact.
-        var revision: Int64
-        /// Number of freezes of the store that must be committed; nil if the compaction is still in progress.
-        var freezeCount: Int?
-    }
-
     private let state: NodeState
     private let backend: Backend
     private let proposals: Proposals
     /// nil if automatic compaction is off.
     private var autoCompactor: AutoCompactor?
-    private var waiters: [Waiter] = []
+    /// The results of the requests that are complete once the removal of the records is committed to the backend
+    /// (`physical`). The two queues keep the token of a cancelled request.
+    private var results: [RequestToken: Result<EncodedResponse, EtcdError>] = [:]
+    /// Requests that wait for the compaction up to a revision, in ascending order.
+    private var compacting: Deque<(token: RequestToken, revision: Int64)> = []
+    /// Requests that wait until a number of freezes is committed, in ascending order.
+    private var committing: Deque<(token: RequestToken, freezeCount: Int)> = []
     /// Time of the next slice, in nanoseconds of the monotonic clock.
     private var nextSlice: UInt64 = 0
     /// Number of records that the compaction may still visit before it pauses.
@@ -45,10 +42,14 @@ final class Compactions: Component {
     }
 
     /// Responds to a client after a compaction is committed to the backend.
-    func respond(_ token: RequestToken, _ response: EncodedResponse, afterCompactionOf revision: Int64) {
+    func respond(_ token: RequestToken, _ result: Result<EncodedResponse, EtcdError>, afterCompactionOf revision: Int64)
+    {
         reached(.nodeCompactionWaited)
-        waiters.append(Waiter(token: token, response: response, revision: revision))
+        results[token] = result
+        compacting.append((token, revision))
     }
+
+    func cancel(_ token: RequestToken) { results[token] = nil }
 
     private var canCompact: Bool { state.mvcc.hasPendingCompaction && scannedStore == nil }
 
@@ -59,7 +60,7 @@ final class Compactions: Component {
     func step() {
         proposeAutomaticCompaction()
         if canCompact, state.now >= nextSlice { compact() }
-        if !waiters.isEmpty { completeRequests() }
+        completeRequests()
     }
 
     /// Proposes a compaction if one is scheduled. Its request goes through the log like a client's.
@@ -122,17 +123,13 @@ final class Compactions: Component {
 
     /// Completes compaction requests once the compaction is committed to the backend.
     private func completeRequests() {
-        var freezeCount: Int?
-        for index in waiters.indices where waiters[index].freezeCount == nil {
-            guard state.mvcc.isCompacted(through: waiters[index].revision) else { continue }
-            freezeCount = freezeCount ?? backend.freeze()
-            waiters[index].freezeCount = freezeCount
+        while let first = compacting.first, state.mvcc.isCompacted(through: first.revision) {
+            committing.append((compacting.removeFirst().token, backend.freeze()))
         }
-        let isComplete = { (waiter: Waiter) in
-            waiter.freezeCount.map { self.backend.isCommitted(freezeCount: $0) } ?? false
+        while let first = committing.first, backend.isCommitted(freezeCount: first.freezeCount) {
+            committing.removeFirst()
+            if let result = results.removeValue(forKey: first.token) { state.respond(first.token, result) }
         }
-        for waiter in waiters where isComplete(waiter) { state.respond(waiter.token, .success(waiter.response)) }
-        waiters.removeAll(where: isComplete)
     }
 
     func storeReplaced() {
