@@ -119,6 +119,30 @@ extension BoltFile {
         file.close()
     }
 
+    /// The file's length is no room: it is sparse, and the quota counts the high-water mark.
+    @Test(arguments: [false, true], [0, 100]) func packingBarelyEnlargesTheFile(hasReader: Bool, freePageCount: Int)
+        throws
+    {
+        let file = try BoltFile.open(disk: makeDisk(), path: path, settings: BoltSettings(reservedByteCount: 1 << 30))
+        defer { file.close() }
+        var leaves = Self.put(0..<4000, byteCount: 400)
+        leaves.fillPercent = 40
+        let large = 4000..<4000 + freePageCount
+        for changes in [Self.put(large, byteCount: 3000), leaves, Self.delete(large)] { try file.commit([changes]) }
+        let (before, contents, view) = (file.sizeByteCount, try file.contents(), hasReader ? file.pin() : nil)
+        let growthPageCount = hasReader ? 100 : freePageCount == 0 ? 24 : 0
+        try file.defragment(checking: false) { _ in
+            #expect(file.sizeByteCount <= before + growthPageCount * 4096)
+            return []
+        }
+        if let view {
+            file.release(view)
+            try file.defragment(checking: false)
+        }
+        try file.check()
+        #expect(try file.contents() == contents && file.sizeByteCount < before / 2)
+    }
+
     /// Large values of many sizes, with small values in between, and gaps that are too small for the large ones.
     @Test(arguments: 0..<3 as Range<UInt64>)
     func largeValuesAreMoved(seed: UInt64) throws {

@@ -139,8 +139,8 @@ extension CommitPlan {
             window = known ?? free.richestStretch(pageCount: pageCount, below: cut)
         }
         return Relocation(
-            slice, cut: cut, filePageCount: UInt64(input.fileByteCount / input.base.root.pageSizeByteCount),
-            window: window)
+            slice, cut: cut, highWaterMark: input.base.root.highWaterMark, freePageCount: free.pageCount, window: window
+        )
     }
 
     /// Changes the buckets and the tree above them.
@@ -201,7 +201,8 @@ extension CommitPlan {
             changesBuckets: false, fillPercent: bucket.fillPercent)
         // The defragmentation has already processed the buckets before the position of the slice.
         guard let slice = input.slice, slice.work != .settle, !bucket.bucket.precedes(slice.bucket) else {
-            var nothing = Relocation(RelocationSlice(work: .settle), cut: .max, filePageCount: 0, window: nil)
+            var nothing = Relocation(
+                RelocationSlice(work: .settle), cut: .max, highWaterMark: 0, freePageCount: 0, window: nil)
             if tree != nil && bucket.changes.isEmpty { return nil }
             return try editor.editBucket(tree, sequence: sequence, from: [], &nothing, &writer)
         }

@@ -28,12 +28,16 @@ struct Defragmentation {
     private var lowestHighWaterMark: UInt64
     private let start: (highWaterMark: UInt64, inUsePageCount: Int)
     private var packedPageCount = 0
+    /// Number of consecutive slices that lacked free pages while readers held some.
+    private var starvedCount = 0
     private var percent = 0
     /// Total number of moved pages.
     private(set) var movedPageCount = 0
 
     /// Number of evaluations without progress after which the defragmentation ends.
     private static let maxVainCount = 6
+    /// Number of starved slices after which packing ends. Readers keep the old leaves, so it only enlarges the file.
+    private static let maxStarvedCount = 4
     /// Number of transactions until the pages freed by the last slice of a pass are reusable and removed from the end
     /// of the file.
     private static let settleCount = 2
@@ -43,7 +47,7 @@ struct Defragmentation {
     private static let leastWindow = 1024
 
     init(root: BoltMeta, inUsePageCount: Int) {
-        next = RelocationSlice(work: .pack)
+        next = RelocationSlice(work: .pack, initialPageCount: root.highWaterMark)
         start = (root.highWaterMark, inUsePageCount)
         lowestHighWaterMark = root.highWaterMark
     }
@@ -64,7 +68,8 @@ struct Defragmentation {
         largestBlocked = max(largestBlocked, result.largestBlockedPageCount)
         if stage == .packing { packedPageCount += result.visitedPageCount }
         advanceProgress(root, inUsePageCount)
-        if let position = result.next {
+        starvedCount = result.lackedFreePages && heldPageCount > 0 ? starvedCount + 1 : 0
+        if let position = result.next, stage != .packing || starvedCount < Self.maxStarvedCount {
             next.bucket = position.bucket
             next.key = position.key
             if case .evacuate(_, let pageCount) = next.work {
@@ -88,7 +93,7 @@ struct Defragmentation {
     private mutating func enter(_ stage: Stage, _ work: RelocationSlice.Work, transactions: Int = 1) {
         self.stage = stage
         transactionsLeft = transactions
-        next = RelocationSlice(work: work)
+        next = RelocationSlice(work: work, initialPageCount: start.highWaterMark)
     }
 
     private mutating func end() {

@@ -49,16 +49,6 @@ struct PageAllocator: Sendable {
         return allocate(count)
     }
 
-    /// Returns true if `count` single pages are free or available between the high-water mark and `limit`.
-    func hasRoom(for count: Int, below limit: UInt64) -> Bool {
-        var room = limit > highWaterMark ? limit - highWaterMark : 0
-        for run in free[start...] {
-            if room >= UInt64(count) { break }
-            room += UInt64(run.count)
-        }
-        return room >= UInt64(count)
-    }
-
     /// Lowers the high-water mark to the end of the last page that is not free.
     mutating func dropFreeEnd() {
         while free.count > start, let last = free.last, last.count == 0 || last.end == highWaterMark {

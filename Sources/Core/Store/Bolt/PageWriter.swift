@@ -49,10 +49,6 @@ struct PageWriter {
         allocator.allocate(count, below: limit)
     }
 
-    func hasRoom(for count: Int, filePageCount: UInt64) -> Bool {
-        allocator.hasRoom(for: count, below: filePageCount)
-    }
-
     /// Lowers the high-water mark to the end of the last page that is not free.
     mutating func dropFreeEnd() { allocator.dropFreeEnd() }
 

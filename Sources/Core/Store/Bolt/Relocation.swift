@@ -25,10 +25,17 @@ struct RelocationSlice: Sendable {
     var key: Bytes = []
     /// True if the file may be truncated after the last page in use.
     var truncates = false
+    /// The high-water mark at the start of the defragmentation. The pages below it occupy disk space already, whereas
+    /// the rest of the file is sparse.
+    var initialPageCount: UInt64 = 0
 
     /// Maximum number of pages that a slice moves, except for one larger node: about 2 MiB, or a few milliseconds of
     /// disk time.
     static let pageBudget = 512
+    /// Number of pages that a slice may pack even if too few are free. The next slice then has their space.
+    static let minPageBudget = 16
+    /// Number of free pages that a slice leaves for the branches above its last leaf.
+    static let branchPageCount = 8
     /// Maximum number of pages that a slice visits: less than 10 ms of CPU time.
     static let visitBudget = 8192
 }
@@ -45,6 +52,8 @@ struct RelocationResult: Equatable, Sendable {
     var largestBlockedPageCount = 0
     /// The range of pages that is being evacuated.
     var window: Range<UInt64>?
+    /// True if the slice had too few free pages, and may have enlarged the file.
+    var lackedFreePages = false
 
     struct Position: Equatable, Sendable {
         var bucket: Bytes
@@ -57,21 +66,24 @@ struct Relocation {
     let work: RelocationSlice.Work
     /// The first page of the area that the defragmentation clears at the end of the file.
     let cut: UInt64
-    /// Current size of the file in pages.
-    let filePageCount: UInt64
+    /// Number of pages at the start of the file that occupy disk space.
+    let writtenPageCount: UInt64
     private(set) var result = RelocationResult()
     private var pagesLeft: Int
     private var visitsLeft: Int
     /// The bucket that is being processed.
     var bucket: Bytes = []
 
-    init(_ slice: RelocationSlice, cut: UInt64, filePageCount: UInt64, window: Range<UInt64>?) {
+    init(_ slice: RelocationSlice, cut: UInt64, highWaterMark: UInt64, freePageCount: Int, window: Range<UInt64>?) {
         work = slice.work
         self.cut = cut
-        self.filePageCount = filePageCount
-        pagesLeft = RelocationSlice.pageBudget
+        writtenPageCount = max(highWaterMark, slice.initialPageCount)
+        // The disk may be full, and the file close to its quota.
+        let room = freePageCount + Int(writtenPageCount - highWaterMark) - RelocationSlice.branchPageCount
+        pagesLeft = min(max(room, RelocationSlice.minPageBudget), RelocationSlice.pageBudget)
         visitsLeft = RelocationSlice.visitBudget
         result.window = window
+        result.lackedFreePages = room < pagesLeft
     }
 
     var packs: Bool { work == .pack }

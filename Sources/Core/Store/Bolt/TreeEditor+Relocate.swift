@@ -156,7 +156,7 @@ extension TreeEditor {
         guard relocation.wants(id, pageCount: count) else { return nil }
         // An evacuation may move nodes to any free pages. All other work moves nodes only towards the start of the
         // file.
-        let limit = if case .evacuate = relocation.work { relocation.filePageCount } else { id }
+        let limit = if case .evacuate = relocation.work { relocation.writtenPageCount } else { id }
         guard let target = writer.allocate(count, below: limit) else {
             relocation.blocked(count)
             return nil
@@ -197,10 +197,7 @@ extension TreeEditor {
         _ thin: ThinLeaves, in node: inout Node, _ relocation: inout Relocation, _ writer: inout PageWriter
     ) throws(BoltError) -> Bool {
         let room = pages.pageSizeByteCount * Self.packedPercent / 100 - Page.headerByteCount
-        guard thin.count > 1, (thin.byteCount + room - 1) / room < thin.count,
-            // Packing must not enlarge the file, because the disk may be full.
-            writer.hasRoom(for: thin.count, filePageCount: relocation.filePageCount)
-        else { return false }
+        guard thin.count > 1, (thin.byteCount + room - 1) / room < thin.count else { return false }
         var packed = Node(isLeaf: true, items: [], fillPercent: Self.packedPercent)
         let range = thin.first..<thin.first + thin.count
         for index in range {
