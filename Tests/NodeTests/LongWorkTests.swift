@@ -18,6 +18,17 @@ import Testing
         return member
     }
 
+    @Test func noPauseFollowsTheLastBatchOfACompaction() throws {
+        var settings = TestMember.settings
+        settings.compactionPauseNanoseconds = 3_600_000_000_000
+        let member = try memberWithVersions(settings)
+        for revision: Int64 in [20, 40] {
+            let token = member.compact(revision, physical: true)
+            for _ in 0..<50 where !member.hasResponse(token) { member.commit() }
+            #expect(member.hasResponse(token))
+        }
+    }
+
     /// An operator repeats a compaction after a timeout, and defragments as soon as it returns.
     @Test func aRepeatedPhysicalCompactionWaitsForTheFirst() throws {
         var settings = TestMember.settings

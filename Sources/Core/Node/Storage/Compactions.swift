@@ -80,8 +80,8 @@ final class Compactions: Component {
         }
     }
 
-    /// Advances the current compaction by one slice. Other work continues between the slices of a batch. Each batch is
-    /// followed by a pause.
+    /// Advances the current compaction by one slice. Other work continues between the slices of a batch. A pause
+    /// separates two batches.
     private func compact() {
         let (mvcc, sliceCount) = (state.mvcc, state.settings.compactionSliceCount)
         guard mvcc.hasCompactedRecords, remainingBatchCount > sliceCount else {
@@ -117,7 +117,7 @@ final class Compactions: Component {
         }
         if remainingBatchCount <= 0 || !mvcc.hasPendingCompaction {
             remainingBatchCount = state.settings.compactionBatchCount
-            nextSlice = state.now + state.settings.compactionPauseNanoseconds
+            if mvcc.hasPendingCompaction { nextSlice = state.now + state.settings.compactionPauseNanoseconds }
         }
     }
 
