@@ -81,7 +81,7 @@ def test_discovery_service():
         def member(name, token, *flags):
             return stack.enter_context(contextlib.closing(DiscoveredMember(
                 name, f"http://127.0.0.1:{free_port()}",
-                ["--discovery-endpoints", f"127.0.0.1:1,without-port,http://{registry.endpoint}", "--discovery-token", token,
+                ["--discovery-endpoints", f"127.0.0.1:1,unix-host-without-port,http://{registry.endpoint}", "--discovery-token", token,
                  "--discovery-dial-timeout", "300ms", "--discovery-request-timeout", "2s", *flags])))
 
         def size(token, value):

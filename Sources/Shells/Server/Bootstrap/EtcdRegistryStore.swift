@@ -39,7 +39,7 @@ final class EtcdRegistryStore {
 
     private static func address(_ endpoint: String) throws(BootstrapError) -> ListenAddress {
         var text = endpoint.trimmingSpaces()
-        if text.hasPrefix("unix") {
+        if text.hasPrefix("unix:") || text.hasPrefix("unixs:") {
             throw BootstrapError("--discovery-endpoints: \(endpoint) is not supported: this version requires TCP")
         }
         for scheme in ["http://", "https://"] where text.lowercased().hasPrefix(scheme) {
