@@ -143,6 +143,14 @@ extension BoltFile {
         #expect(try file.contents() == contents && file.sizeByteCount < before / 2)
     }
 
+    /// Two records fill two thirds of a leaf, and a third one does not fit.
+    @Test func leavesAreNotPackedWithoutAGain() throws {
+        let file = try BoltFile.open(disk: makeDisk(), path: path, settings: BoltSettings(reservedByteCount: 1 << 30))
+        defer { file.close() }
+        try file.commit([Self.put(0..<2000, byteCount: 1300)])
+        #expect(try file.defragment(checking: false) < 12)
+    }
+
     /// Large values of many sizes, with small values in between, and gaps that are too small for the large ones.
     @Test(arguments: 0..<3 as Range<UInt64>)
     func largeValuesAreMoved(seed: UInt64) throws {

@@ -86,6 +86,7 @@ extension TreeEditor {
         var index = first
         var thin = ThinLeaves(first: first)
         while index < node.items.count {
+            if relocation.isEnough(thin.count), !thin.savesPages { thin = ThinLeaves(first: index) }
             if relocation.isSpent || relocation.isEnough(thin.count) && thin.count > 0 {
                 relocation.stop(at: self.key(of: node.items[index]))
                 break
@@ -173,14 +174,24 @@ extension TreeEditor {
     private struct ThinLeaves {
         let first: Int
         private(set) var count = 0
-        /// Total size of their records in bytes.
-        private(set) var byteCount = 0
+        /// Number of pages into which `Node.parts` would split their records, and the room in the last one in bytes.
+        private var packedCount = 0
+        private var room = 0
 
         init(first: Int) { self.first = first }
 
+        var savesPages: Bool { packedCount < count }
+
         mutating func add(_ page: Page) {
             count += 1
-            byteCount += page.usedByteCount - Page.headerByteCount
+            for index in 0..<page.count {
+                let byteCount = NodeItem(page, index).byteCount
+                if byteCount > room {
+                    packedCount += 1
+                    room = page.byteCount * TreeEditor.packedPercent / 100 - Page.headerByteCount
+                }
+                room -= byteCount
+            }
         }
     }
 
@@ -196,8 +207,7 @@ extension TreeEditor {
     private mutating func pack(
         _ thin: ThinLeaves, in node: inout Node, _ relocation: inout Relocation, _ writer: inout PageWriter
     ) throws(BoltError) -> Bool {
-        let room = pages.pageSizeByteCount * Self.packedPercent / 100 - Page.headerByteCount
-        guard thin.count > 1, (thin.byteCount + room - 1) / room < thin.count else { return false }
+        guard thin.savesPages else { return false }
         var packed = Node(isLeaf: true, items: [], fillPercent: Self.packedPercent)
         let range = thin.first..<thin.first + thin.count
         for index in range {
