@@ -136,8 +136,11 @@ extension BoltFile {
             return []
         }
         if let view {
-            file.release(view)
-            try file.defragment(checking: false)
+            // This time, the reader ends while the packing waits for it.
+            try file.defragment(checking: false) { commit in
+                if commit == 30 { file.release(view) }
+                return []
+            }
         }
         try file.check()
         #expect(try file.contents() == contents && file.sizeByteCount < before / 2)

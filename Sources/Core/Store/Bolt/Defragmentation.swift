@@ -12,7 +12,7 @@ internal import Primitives
 /// ```
 struct Defragmentation {
     private enum Stage {
-        case packing, movingLarge, moving, settling, evacuating, emptying, ending
+        case packing, awaitingReaders, movingLarge, moving, settling, evacuating, emptying, ending
     }
 
     private(set) var next: RelocationSlice
@@ -30,13 +30,15 @@ struct Defragmentation {
     private var packedPageCount = 0
     /// Number of consecutive slices that lacked free pages while readers held some.
     private var starvedCount = 0
+    /// Number of transactions for which packing may still wait for readers: a few seconds in total.
+    private var waitsLeft = 500
     private var percent = 0
     /// Total number of moved pages.
     private(set) var movedPageCount = 0
 
     /// Number of evaluations without progress after which the defragmentation ends.
     private static let maxVainCount = 6
-    /// Number of starved slices after which packing ends. Readers keep the old leaves, so it only enlarges the file.
+    /// Number of starved slices after which packing waits. Readers keep the old leaves, so it would enlarge the file.
     private static let maxStarvedCount = 4
     /// Number of transactions until the pages freed by the last slice of a pass are reusable and removed from the end
     /// of the file.
@@ -69,17 +71,21 @@ struct Defragmentation {
         if stage == .packing { packedPageCount += result.visitedPageCount }
         advanceProgress(root, inUsePageCount)
         starvedCount = result.lackedFreePages && heldPageCount > 0 ? starvedCount + 1 : 0
-        if let position = result.next, stage != .packing || starvedCount < Self.maxStarvedCount {
+        if let position = result.next {
             next.bucket = position.bucket
             next.key = position.key
             if case .evacuate(_, let pageCount) = next.work {
                 next.work = .evacuate(result.window, pageCount: pageCount)
+            } else if stage == .packing, starvedCount >= Self.maxStarvedCount {
+                stage = .awaitingReaders
+                next.work = .settle
             }
             return
         }
         transactionsLeft -= 1
         switch stage {
         case .packing, .emptying: enter(.movingLarge, .moveLarge)
+        case .awaitingReaders: awaitReaders()
         case .movingLarge: enter(.moving, .move)
         case .moving: enter(.settling, .settle, transactions: Self.settleCount)
         case .settling:
@@ -87,6 +93,17 @@ struct Defragmentation {
         case .evacuating:
             if result.window == nil { end() } else { enter(.emptying, .settle) }
         case .ending: isDone = transactionsLeft <= 0
+        }
+    }
+
+    /// Continues the packing at its position once there are free pages, or skips the rest of it.
+    private mutating func awaitReaders() {
+        waitsLeft -= 1
+        if starvedCount == 0 {
+            stage = .packing
+            next.work = .pack
+        } else if waitsLeft <= 0 {
+            enter(.movingLarge, .moveLarge)
         }
     }
 
@@ -125,7 +142,7 @@ struct Defragmentation {
     /// mark.
     private mutating func advanceProgress(_ root: BoltMeta, _ inUsePageCount: Int) {
         var now = min(50, 50 * packedPageCount / max(1, start.inUsePageCount))
-        if stage != .packing {
+        if stage != .packing, stage != .awaitingReaders {
             let whole = Int(start.highWaterMark) - min(Int(start.highWaterMark), inUsePageCount)
             let left = max(0, Int(root.highWaterMark) - inUsePageCount)
             now = 50 + 45 * max(0, whole - left) / max(1, whole)
