@@ -242,6 +242,26 @@ import Testing
         #expect(result(of: txn) == .failure(.deletionTooLarge), "three short keys would fit")
     }
 
+    @Test(arguments: [false, true]) func aDeletionIsRejectedIfItsResponseExceedsTheMemory(returnsValues: Bool) throws {
+        var settings = TestMember.settings
+        settings.limit(toMemoryByteCount: 1 << 20)
+        let member = try TestMember.ready(settings: settings)
+        for number in 0..<30 {
+            member.put("\(number)", Bytes(repeating: 1, count: 10_000))
+            member.settle()
+        }
+        var deletion = DeleteRangeRequest()
+        (deletion.key, deletion.rangeEnd, deletion.prevKv) = ([0], [0], returnsValues)
+        let token = member.token()
+        member.node.clientProposals.propose(
+            .deleteRange(deletion), as: Proposal(.deleteRange, deletion), from: .anonymous, token)
+        member.pump()
+        member.settle()
+        #expect(
+            member.reply(to: token)?.map(\.revision) == (returnsValues ? .failure(.responseTooLarge) : .success(32)))
+        #expect(member.node.mvcc.keyCount == (returnsValues ? 30 : 0))
+    }
+
     @Test func aFollowerCatchesUpBeforeItChoosesTheBranchOfALargeDeletion() throws {
         var settings = TestCluster.settings
         settings.maxDeletionByteCount = 100
