@@ -156,6 +156,8 @@
     case snapshotNameNotSynced
     /// A received snapshot is used without verifying its checksum.
     case receivedFilesUnchecked
+    /// A member that has lost its backend applies entries that a snapshot from the leader had replaced.
+    case replacedEntriesApplied
     /// The shell removes log segments before the snapshot that covers them is recorded (rule 6).
     case segmentsRemovedEarly
     /// The shell sends a backend file that is older than the snapshot it belongs to (rule 11).

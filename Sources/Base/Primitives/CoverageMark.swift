@@ -171,6 +171,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case walBatchInterrupted
     /// A log contained entries that a snapshot had replaced.
     case walEntriesBeforeSnapshotDropped
+    /// A log was read from a position before a snapshot that the member had installed.
+    case walSnapshotMissing
     /// A log was read in which later entries replace earlier ones.
     case walEntriesReplaced
     /// Log segments were removed after a snapshot.

@@ -190,6 +190,57 @@ import Testing
         #expect(contents.hardState == hardState(term: 5, commit: 6))
     }
 
+    /// A crash can keep the first entries after the leader's snapshot, and lose the state that makes its record valid.
+    @Test(arguments: [4, 6, 9] as [UInt64]) func anInterruptedInstallationLeavesTheEarlierLog(lastIndex: UInt64) throws
+    {
+        let disk = makeDisk()
+        let writer = try makeLog(disk)
+        let earlier = (1...lastIndex).map { entry($0, term: 3, [3]) }
+        try writer.append(state: hardState(term: 3, commit: 2), entries: earlier)
+        try writer.saveSnapshot(snapshotRecord(6, term: 5))
+        try writer.append(state: nil, entries: [entry(7, term: 5, [5])])
+        writer.close()
+        let (contents, next) = try reopenLog(disk)
+        #expect(contents.entries == earlier)
+        // The former leader can still extend that log.
+        let stale = entry(lastIndex + 1, term: 3, [3])
+        try next.append(state: nil, entries: [stale])
+        #expect(try WALReader.read(disk: disk, directory: directory).entries == earlier + [stale])
+        // Another leader still has the entries, and sends them instead of a snapshot.
+        let later = (3...8).map { entry($0, term: 5, [5]) }
+        try next.append(state: hardState(term: 6, commit: 8), entries: later)
+        next.close()
+        #expect(try WALReader.read(disk: disk, directory: directory).entries == Array(earlier[..<2]) + later)
+    }
+
+    /// After `--force-new-cluster`, such a snapshot even has the members of another cluster.
+    @Test func aSnapshotThatWasNeverInstalledIsUsedOnlyIfNoOtherRemains() throws {
+        let disk = makeDisk()
+        let writer = try makeLog(disk, segmentByteCount: 512)
+        try writer.append(
+            state: hardState(term: 1, commit: 1), entries: [entry(1, term: 1, Bytes(repeating: 1, count: 600))])
+        try writer.append(state: hardState(term: 2, commit: 1), entries: [])
+        try writer.saveSnapshot(snapshotRecord(3, term: 2))
+        try writer.append(state: hardState(term: 2, commit: 4), entries: (2...4).map { entry($0, term: 2, [2]) })
+        writer.close()
+        #expect(try WALReader.validSnapshots(disk: disk, directory: directory) == [WALSnapshot()])
+        // etcd starts from the record, and can then remove the segments before it.
+        try disk.remove(segmentPaths(disk)[0])
+        #expect(try WALReader.validSnapshots(disk: disk, directory: directory) == [snapshotRecord(3, term: 2)])
+    }
+
+    @Test func aLateRecordDoesNotHideTheLeadersSnapshot() throws {
+        let disk = makeDisk()
+        let writer = try makeLog(disk)
+        try writer.append(state: hardState(term: 1, commit: 2), entries: (1...2).map { entry($0, term: 1, [1]) })
+        try writer.saveSnapshot(snapshotRecord(9, term: 2))
+        try writer.saveSnapshot(snapshotRecord(1, term: 1))
+        try writer.append(state: hardState(term: 2, commit: 9), entries: [])
+        try writer.saveSnapshot(snapshotRecord(2, term: 1))
+        writer.close()
+        #expect(try WALReader.validSnapshots(disk: disk, directory: directory).map(\.index) == [0, 1, 2, 9])
+    }
+
     @Test func neededSegmentsAreLocked() throws {
         let disk = makeDisk()
         let writer = try makeLog(disk, segmentByteCount: 512)

@@ -22,6 +22,8 @@ struct OpenLog {
     var truncation: WALTruncation?
     /// Whether the log ends with changes of `--force-new-cluster` that lack their state record.
     var endsWithInterruptedForce = false
+    /// Whether the log has an uncommitted entry of an earlier term in place of the store's last one.
+    var contradictsStore = false
 
     var lastIndex: UInt64 { snapshot.index + UInt64(entries.count) }
 
@@ -117,7 +119,8 @@ extension NodeOpening {
             metadata: contents.metadata, writer: writer, snapshot: snapshot ?? WALSnapshot(),
             hardState: contents.hardState, entries: contents.entries,
             beginsWithRestoredSnapshot: contents.beginsWithRestoredSnapshot, truncation: contents.truncation,
-            endsWithInterruptedForce: contents.endsWithInterruptedForce)
+            endsWithInterruptedForce: contents.endsWithInterruptedForce,
+            contradictsStore: contents.contradicts(appliedIndex: store.appliedIndex, term: store.appliedTerm))
         // A crash right after the creation of the log may have left it without its first entries. The log of a member
         // that joined is also empty until the leader sends entries, but its ids differ from those computed from the
         // flags, or `--initial-cluster-state` says `existing`.
@@ -153,6 +156,9 @@ extension NodeOpening {
         guard applied <= last, log.hardState.commit <= last else {
             throw .inconsistent(
                 "the log ends at \(last), but \(applied) entries are applied and \(log.hardState.commit) are committed")
+        }
+        guard !log.contradictsStore else {
+            throw .inconsistent("the log has lost its end: its entry \(applied) is not the one that was applied")
         }
         guard !log.endsWithInterruptedForce || settings.forcesNewCluster else {
             throw .inconsistent(

@@ -144,8 +144,7 @@ struct InterruptedInstallation {
 
     /// Returns the snapshot record from which to read the log: the last one whose entries the store contains.
     ///
-    /// A later record may belong to a snapshot that was never installed: its state was lost, and the member later
-    /// received the same entries one by one.
+    /// The store can be older than the last record, for example after the loss of its newest meta page.
     static func start(of records: [WALSnapshot], storeIndex: LogIndex) -> WALSnapshot? {
         records.last { $0.index <= storeIndex.rawValue } ?? records.last
     }

@@ -141,6 +141,12 @@ package final class DirectoryCheck {
                     "the log ends at entry \(last), but \(applied) entries are applied and \(contents.hardState.commit) "
                         + "are committed", recovery: "the state of the database"))
         }
+        if contents.contradicts(appliedIndex: applied, term: store.appliedTerm) {
+            add(
+                Finding(
+                    .error, directory, "the log has lost its end: its entry \(applied) is not the one that was applied",
+                    recovery: "the state of the database"))
+        }
         if store.appliedTerm == .zero, applied > .zero {
             add(
                 Finding(
@@ -238,7 +244,7 @@ struct LogCheck {
             for problem in try WALReader.problems(disk: disk, directory: path) { report(problem) }
             let recorded = try WALReader.readableSnapshots(disk: disk, directory: path)
             snapshots = recorded.snapshots
-            // Like a start: a later snapshot may never have been installed.
+            // Like a start: the database can be older than the last record.
             let newest = snapshots.last { $0.index <= appliedIndex?.rawValue ?? .max } ?? snapshots.last
             start = newest ?? WALSnapshot()
             let (contents, failure) = try WALReader.readReadable(

@@ -150,7 +150,8 @@ package struct DirectoryRepair {
     ///
     /// - Parameter contents: The position and the members in the database.
     private func writeLog(behind contents: SnapshotContents) throws(RecoveryError) {
-        let log = check.log
+        let isOutdated = check.log?.contents?.contradicts(appliedIndex: contents.index, term: contents.term) ?? false
+        let log = isOutdated ? nil : check.log
         if let log, log.term(at: contents.index) != nil, log.start.index == 0 || check.snapshots?.current != nil {
             return try writeLog(from: log.start, check.snapshots?.current)
         }
@@ -179,7 +180,8 @@ package struct DirectoryRepair {
             let old = try? WALReader.readReadable(disk: disk, directory: directory, from: start, retention: .complete)
                 .contents
             var entries = (old?.entries ?? [])[...].drop { $0.index <= record.index }
-            if entries.first?.index != record.index + 1 { entries = [] }
+            let isOutdated = old?.contradicts(appliedIndex: LogIndex(record.index), term: Term(record.term)) ?? false
+            if isOutdated || entries.first?.index != record.index + 1 { entries = [] }
             var state = old?.hardState ?? HardState()
             let lastTerm = entries.last?.term ?? record.term
             if state.term < lastTerm { (state.term, state.vote) = (lastTerm, 0) }

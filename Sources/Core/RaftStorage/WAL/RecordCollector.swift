@@ -6,6 +6,17 @@ internal import Primitives
 /// The checksums cover the data of a record but not its type, and some types differ by a single bit. The collector
 /// therefore rejects records that cannot occur in a Raft log.
 struct RecordCollector {
+    /// The progress of the last snapshot from the leader. Installing it replaces all entries, but their records stay in
+    /// the log, including those that were never committed.
+    enum Installation {
+        case none
+        /// The log has the snapshot's record, but no state that commits it. The installation may end here.
+        case recorded(WALSnapshot)
+        /// The snapshot has replaced the collected entries. Its state and all later records do not refer to them.
+        case replacedEntries(index: UInt64)
+    }
+
+    private(set) var installation = Installation.none
     private let start: WALSnapshot
     private let retention: EntryRetention
     private let decoder = MessageDecoder()
@@ -14,6 +25,7 @@ struct RecordCollector {
     private var hardState = HardState()
     private var entries: [RaftEntry] = []
     private var snapshots: [WALSnapshot] = []
+    private var completedSnapshots: [WALSnapshot] = []
 
     /// - Parameter start: entries up to this snapshot are skipped.
     init(start: WALSnapshot, retention: EntryRetention) {
@@ -41,15 +53,18 @@ struct RecordCollector {
         }
         return WALContents(
             metadata: metadata ?? WALMetadata(), hardState: state, recordedTerm: hardState.term, entries: entries,
-            snapshots: snapshots, end: end,
-            start: start, encodedMetadata: encodedMetadata)
+            snapshots: snapshots, completedSnapshots: completedSnapshots, end: end, start: start,
+            encodedMetadata: encodedMetadata)
     }
 
     /// Index of the last entry that is not collected.
-    var lastUnneededIndex: UInt64 { retention == .none ? .max : start.index }
+    private var lastUnneededIndex: UInt64 { retention == .none ? .max : start.index }
 
-    /// Notes an entry up to that index. It replaced all entries after it, so they are discarded. (etcd v3.6 would keep
-    /// them.)
+    /// Index of the last entry that need not be decoded. During an installation, each index matters.
+    var lastSkippableIndex: UInt64 { if case .recorded = installation { 0 } else { lastUnneededIndex } }
+
+    /// Notes an entry that is not collected. It replaced all entries after it, so they are discarded. (etcd v3.6 would
+    /// keep them.)
     mutating func addUnneededEntry() { entries.removeAll() }
 
     /// Adds a record.
@@ -63,7 +78,7 @@ struct RecordCollector {
         case .state: try addState(decode(data), data)
         // The segment reader verifies this checksum.
         case .crc: return
-        case .snapshot: snapshots.append(try decode(data))
+        case .snapshot: addSnapshot(try decode(data))
         case nil: throw RecordError(problem: "a record of unknown type \(record.type)")
         }
     }
@@ -93,7 +108,33 @@ struct RecordCollector {
         guard state.term > 0, !hasLengthDelimitedField(data) else {
             throw RecordError(problem: "an invalid hard state")
         }
+        if case .recorded(let record) = installation, state.commit >= record.index {
+            if replacesEntries(record) {
+                reached(.walSnapshotMissing)
+                installation = .replacedEntries(index: record.index)
+                return
+            }
+            completedSnapshots.append(record)
+            installation = .none
+        }
         hardState = state
+    }
+
+    private mutating func addSnapshot(_ record: WALSnapshot) {
+        snapshots.append(record)
+        // A member's own snapshots contain only entries that its log shows as committed.
+        if record.index <= hardState.commit {
+            completedSnapshots.append(record)
+        } else {
+            installation = .recorded(record)
+        }
+    }
+
+    /// Returns true if the last entry of a snapshot should be among the collected ones, but is not.
+    private func replacesEntries(_ record: WALSnapshot) -> Bool {
+        guard record.index > lastUnneededIndex, !Canary.replacedEntriesApplied.isChosen else { return false }
+        let position = record.index - start.index - 1
+        return position >= entries.count || entries[Int(position)].term != record.term
     }
 
     private mutating func addEntry(_ entry: RaftEntry) throws(RecordError) {
@@ -106,6 +147,15 @@ struct RecordCollector {
             entry.type == .confChange || entry.term > hardState.term
         {
             throw RecordError(problem: "a configuration change without data")
+        }
+        if case .recorded(let record) = installation {
+            if entry.index <= record.index {
+                // The installation was interrupted, and the member continued its earlier log.
+                installation = .none
+            } else if entry.term >= record.term, replacesEntries(record) {
+                // The entry continues the snapshot, or a log that contradicts it and cannot be committed.
+                return
+            }
         }
         guard entry.index > lastUnneededIndex else { return addUnneededEntry() }
         let entry = retention == .withoutData ? entry.withDigest : entry

@@ -15,6 +15,8 @@ package struct WALContents: Sendable {
     package let entries: [RaftEntry]
     /// The snapshot records in the segments that were read, in their order.
     package let snapshots: [WALSnapshot]
+    /// The same without the snapshots whose installation was interrupted.
+    let completedSnapshots: [WALSnapshot]
     /// The end of the log.
     package let end: WALEnd
     /// The incomplete data removed before the log was read; nil if the last write was complete.
@@ -30,6 +32,16 @@ package struct WALContents: Sendable {
             first.index <= hardState.commit, first.index <= UInt64(entries.count)
         else { return false }
         return entries.prefix(Int(first.index)).allSatisfy { $0.type != .normal }
+    }
+
+    /// Returns true if the log has an uncommitted entry of an earlier term at the position of an applied entry. The log
+    /// has then lost the records that replaced it. A later term proves nothing: etcd 3.4 does not update the term in
+    /// the database.
+    package func contradicts(appliedIndex index: LogIndex, term: Term) -> Bool {
+        guard index.rawValue > max(start.index, hardState.commit), index <= lastIndex else {
+            return false
+        }
+        return entries[Int(index.rawValue - start.index) - 1].term < term.rawValue
     }
 
     /// The snapshot from which the log was read.
@@ -100,6 +112,8 @@ package enum WALError: Error, Equatable, Sendable, CustomStringConvertible {
     case torn(segment: String, offset: Int)
     /// The log contains no record of the requested snapshot, or one with a different term.
     case snapshotNotFound(index: UInt64, term: UInt64)
+    /// The log continues a snapshot from the leader, which is later than the one from which it was read.
+    case snapshotMissing(index: UInt64)
     /// An earlier write failed, so the state on disk is unknown. The text contains the original error.
     case stopped(String)
 
@@ -112,6 +126,8 @@ package enum WALError: Error, Equatable, Sendable, CustomStringConvertible {
         case .corrupt(let segment, let offset, let problem): "log: \(segment) is corrupt at byte \(offset): \(problem)"
         case .torn(let segment, let offset): "log: the last write to \(segment) is incomplete from byte \(offset) on"
         case .snapshotNotFound(let index, let term): "log: no record of the snapshot at entry \(index), term \(term)"
+        case .snapshotMissing(let index):
+            "log: the database lacks the leader's snapshot at entry \(index); remove this member and add it again"
         case .stopped(let reason): "log: closed after an error: \(reason)"
         }
     }

@@ -19,7 +19,7 @@ package enum WALReader {
     ///   - access: with `append`, the segments stay locked as long as the contents, or a writer created from them,
     ///     exist.
     /// - Throws: `torn` if `access` is `append` and the last write is incomplete, see `WALRepair`; `corrupt` for faults
-    ///   that an interrupted write cannot cause.
+    ///   that an interrupted write cannot cause; `snapshotMissing` if the leader's snapshot has replaced the entries.
     package static func read(
         disk: any Disk, directory: String, from snapshot: WALSnapshot? = nil, access: WALAccess = .readOnly
     ) throws(WALError) -> WALContents {
@@ -66,7 +66,7 @@ package enum WALReader {
         }
     }
 
-    /// Returns the committed snapshots that the log has recorded, in order. Other snapshot files must not be used.
+    /// Returns the committed snapshots that the log has recorded, by index. Other snapshot files must not be used.
     package static func validSnapshots(disk: any Disk, directory: String) throws(WALError) -> [WALSnapshot] {
         let (snapshots, failure) = try readableSnapshots(disk: disk, directory: directory)
         if let failure { throw failure }
@@ -80,10 +80,14 @@ package enum WALReader {
     ) throws(WALError) -> (snapshots: [WALSnapshot], failure: WALError?) {
         let names = try segmentNames(disk: disk, directory: directory)
         guard !names.isEmpty else { throw .notFound(directory: directory, index: 0) }
+        let used = contiguousEnd(of: names)
         let (contents, failure) = try readSegments(
-            contiguousEnd(of: names), disk: disk, directory: directory, from: WALSnapshot(), access: .readOnly,
-            retention: .none)
-        return (contents.snapshots.filter { $0.index <= contents.hardState.commit }, failure)
+            used, disk: disk, directory: directory, from: WALSnapshot(), access: .readOnly, retention: .none)
+        // etcd also starts from the record of an interrupted installation, and can then remove the earlier segments.
+        let firstIndex = used.map(\.firstIndex.rawValue).min() ?? 0
+        let canStart = contents.completedSnapshots.contains { $0.index >= firstIndex }
+        let records = canStart ? contents.completedSnapshots : contents.snapshots
+        return (records.filter { $0.index <= contents.hardState.commit }.sorted { $0.index < $1.index }, failure)
     }
 
     /// Returns the segments after the last gap. A purge that was interrupted by a crash may leave segments before it,
@@ -156,7 +160,7 @@ package enum WALReader {
         _ reader: inout SegmentReader, into collector: inout RecordCollector
     ) throws(WALError) -> Bool {
         while true {
-            if reader.skipEntries(through: collector.lastUnneededIndex) { collector.addUnneededEntry() }
+            if reader.skipEntries(through: collector.lastSkippableIndex) { collector.addUnneededEntry() }
             let offset = reader.offset
             switch try reader.next() {
             case .end: return false
@@ -167,6 +171,7 @@ package enum WALReader {
                 } catch {
                     throw .corrupt(segment: reader.name, offset: offset, problem: error.problem)
                 }
+                if case .replacedEntries(let index) = collector.installation { throw .snapshotMissing(index: index) }
             }
         }
     }

@@ -26,6 +26,7 @@ package struct CanaryHunt: Sendable {
     private static let smallLogs = "segment-bytes=4000,kept-segments=1,snapshot-entries=5"
     /// Members that were down need entries that the leader has already compacted.
     private static let manySnapshots = "catch-up-entries=1,snapshot-entries=5"
+    private static let damagedSnapshots = "\(manySnapshots),members=3,disks.damaged-snapshots=50,requests=2000"
     /// Clients that rarely write. An isolated leader blocks each client that writes, so enough clients remain that
     /// read.
     private static let manyReaders =
@@ -52,6 +53,12 @@ package struct CanaryHunt: Sendable {
     private static let crashesAfterSnapshots =
         "members=3,catch-up-entries=1,snapshot-entries=20,faults.crash=40,faults.crash-all=10,"
         + "fault-interval-nanoseconds=1000000000,duration-nanoseconds=120000000000,byte-nanoseconds=0"
+    /// Isolated leaders collect uncommitted entries, and later lose their backend while they have their whole log.
+    private static let lostStores =
+        "members=3,disks.damage=40,disks.only-lost-stores=1,faults.isolate-leader=100,segment-bytes=2000000,"
+        + "requests=2000,clients=20,think-nanoseconds=2000000000,patience-nanoseconds=10000000000,"
+        + "fault-nanoseconds=3000000000,fault-interval-nanoseconds=3000000000,election-nanoseconds=1000000000,"
+        + "heartbeat-nanoseconds=100000000"
 
     package init(for canary: Canary) {
         self =
@@ -99,8 +106,8 @@ package struct CanaryHunt: Sendable {
             case .snapshotAheadOfStore: Self(.member, 60, Self.smallLogs)
             case .snapshotWithoutState: Self(.member, 30, Self.smallLogs)
             case .snapshotNameNotSynced: Self(.cluster, 5, Self.crashesAfterSnapshots)
-            case .receivedFilesUnchecked:
-                Self(.cluster, 10, "\(Self.manySnapshots),members=3,disks.damaged-snapshots=50,requests=2000")
+            case .receivedFilesUnchecked: Self(.cluster, 10, Self.damagedSnapshots)
+            case .replacedEntriesApplied: Self(.cluster, 20, "\(Self.manySnapshots),\(Self.lostStores)")
             case .segmentsRemovedEarly: Self(.cluster, 10, Self.smallLogs)
             case .admissionKeepsCharges, .fullQueueRejectsAll, .spaceNeverCompacted, .spaceNeverDisarmed,
                 .responsesExceedBudget, .streamsExceedBudget, .unreadResponsesStay, .deletionsExceedLimit:

@@ -100,8 +100,9 @@ struct LogAudit {
         }
     }
 
-    /// Adds an entry. It replaces all entries from its index on.
+    /// Adds an entry. It replaces all entries from its index on, and shows that a snapshot with it was never installed.
     private mutating func add(_ entry: RaftEntry) {
+        while let last = snapshots.last, last.index >= entry.index { snapshots.removeLast() }
         if terms.isEmpty || entry.index < firstIndex || entry.index > lastIndex + 1 {
             firstIndex = entry.index
             terms = []

@@ -77,8 +77,7 @@ enum RestartAudit {
                 "rule 7: the log has entries from \(log.firstIndex) on, its snapshot is at \(start.index), "
                     + "the store's file at \(store.appliedIndex)")
         }
-        // The log can contain the record of a snapshot that was never installed, if the entries were received
-        // individually afterwards.
+        // After damage, the store can be older than the last snapshot, if the log still has the entries.
         if let newest = log.validSnapshots.last, newest.index > store.appliedIndex, newest.index > log.lastIndex {
             throw SimulationFailure(
                 "rule 7: the snapshot is at \(newest.index), the store's file at \(store.appliedIndex)")

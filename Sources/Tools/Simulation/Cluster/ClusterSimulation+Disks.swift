@@ -80,7 +80,7 @@ extension ClusterSimulation {
             disk: host.disk, settings: nodeSettings(of: host), oldStore: host.earlierStore?.bytes,
             wasCommitting: wasCommitting,
             entropy: entropy ?? crashes.split())
-        host.damage = damaged.damage(only: settings.disks.onlyDamage)
+        host.damage = damaged.damage(only: settings.disks.losesOnlyStores == 1 ? .storeLost : nil)
         trace.add("damage", [now, UInt64(index)], "\(host.name): \(host.damage?.text ?? "none")")
         if let kind = host.damage?.damage { outcome.faultCounts[kind.rawValue, default: 0] += 1 }
     }

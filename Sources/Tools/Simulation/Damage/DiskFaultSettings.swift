@@ -10,8 +10,8 @@ package struct DiskFaultSettings: Equatable, Sendable {
     package var lostWrite = 0
     /// Relative frequency of power failures after which the machine starts with a damaged disk (`DiskDamage`).
     package var damage = 0
-    /// Restricts damage to this kind; nil for all kinds. Seeds never set it.
-    package var onlyDamage: DiskDamage?
+    /// 1 if the only kind of damage is the loss of the backend file; otherwise 0. Seeds never set it.
+    package var losesOnlyStores = 0
     /// Number of stalls per 10,000 disk calls. If it is 0, disk calls take no time.
     package var stallsPerTenThousand = 0
     /// Maximum duration of a stall, in nanoseconds.

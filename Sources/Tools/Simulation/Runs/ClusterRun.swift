@@ -92,6 +92,7 @@ extension ClusterSettings: DrawnSettings {
             .init("disks.full", \.disks.full, smallest: 0),
             .init("disks.lost-write", \.disks.lostWrite, smallest: 0),
             .init("disks.damage", \.disks.damage, smallest: 0),
+            .init("disks.only-lost-stores", \.disks.losesOnlyStores, smallest: 0),
             .init("disks.stalls", \.disks.stallsPerTenThousand, smallest: 0),
             .init("disks.spoiled-value", \.disks.endsWithSpoiledValue, smallest: 0),
             .init("disks.damaged-snapshots", \.disks.damagedSnapshotPercent, smallest: 0),

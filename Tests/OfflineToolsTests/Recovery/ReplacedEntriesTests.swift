@@ -1,0 +1,101 @@
+import Environment
+import EtcdMessages
+import Node
+import OfflineTools
+import Primitives
+import RaftStorage
+import SimulatedPlatform
+import Testing
+
+/// A snapshot from the leader replaces uncommitted entries, which stay in the log's file. If the snapshot's database is
+/// lost, neither a start nor a repair may apply them.
+@Suite struct ReplacedEntriesTests {
+    /// The number of uncommitted entries. The snapshot is at the position of the third one.
+    private static let entryCounts: [UInt64] = [2, 3, 4]
+    private let disk: SimulatedDisk
+
+    init() throws {
+        let member = try SampleMember()
+        try member.put("committed", [1])
+        try member.wait(milliseconds: 100)
+        disk = SampleMember.stoppedDisk(member.disk)
+    }
+
+    /// Appends uncommitted entries. Returns the state before them.
+    private func appendUncommitted(entryCount: UInt64) throws -> (state: HardState, writer: WALWriter) {
+        let contents = try WALReader.readToAppend(disk: disk, directory: "/data/member/wal")
+        let writer = try WALWriter.open(continuing: contents, disk: disk)
+        var entry = try #require(contents.entries.last)
+        var state = contents.hardState
+        state.commit = entry.index
+        for _ in 0..<entryCount {
+            entry.index += 1
+            try writer.append(state: state, entries: [entry])
+        }
+        return (state, writer)
+    }
+
+    /// Appends uncommitted entries, and then the records of an installation. Returns the commit index before them.
+    @discardableResult
+    private func replace(entryCount: UInt64) throws -> UInt64 {
+        let (before, writer) = try appendUncommitted(entryCount: entryCount)
+        defer { writer.close() }
+        var (record, state) = (WALSnapshot(), before)
+        (record.index, record.term) = (before.commit + 3, before.term + 1)
+        try writer.saveSnapshot(record)
+        (state.commit, state.term) = (record.index, record.term)
+        try writer.append(state: state, entries: [])
+        return before.commit
+    }
+
+    /// The opposite loss: the database is current, but the log has lost the records that replaced its last entries.
+    @Test func aLaterDatabaseIsNotCombinedWithReplacedEntries() throws {
+        let later = try SampleMember(disk: SampleMember.stoppedDisk(disk))
+        try later.put("in the next term", [2])
+        try later.wait(milliseconds: 100)
+        for path in ["/data/member/snap/db", "/data/member/snap/db.checksums"] {
+            disk.lose(path)
+            disk.place(try #require(later.disk.contents(of: path)), at: path)
+        }
+        let (state, writer) = try appendUncommitted(entryCount: 10)
+        writer.close()
+        let error = #expect(throws: NodeError.self) { _ = try SampleMember(disk: SampleMember.stoppedDisk(disk)) }
+        #expect(error?.description.contains("the log has lost its end") == true)
+
+        let check = try DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: "/data"))
+        defer { check.close() }
+        #expect(check.report.errorCount == 1)
+        #expect(try DirectoryRepair(of: check, to: "/repaired").run().errorCount == 0)
+        let start = try WALReader.validSnapshots(disk: disk, directory: "/repaired/member/wal").last
+        #expect(start?.term == state.term + 1)
+        #expect(try WALReader.read(disk: disk, directory: "/repaired/member/wal", from: start).entries == [])
+    }
+
+    @Test(arguments: entryCounts, [false, true])
+    func aMemberWithoutTheSnapshotDoesNotStart(entryCount: UInt64, hasOlderDatabase: Bool) throws {
+        try replace(entryCount: entryCount)
+        if !hasOlderDatabase { disk.lose("/data/member/snap/db") }
+        let error = try #require(throws: NodeError.self) { _ = try SampleMember(disk: disk) }
+        #expect("\(error)".contains("the database lacks the leader's snapshot"))
+    }
+
+    @Test(arguments: entryCounts) func theLogDoesNotReplaceALostDatabase(entryCount: UInt64) throws {
+        try replace(entryCount: entryCount)
+        disk.lose("/data/member/snap/db")
+        let check = try DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: "/data"))
+        defer { check.close() }
+        let reason = "there is no usable database, and the log does not contain all entries"
+        #expect(throws: RecoveryError.nothingToRecover(reason)) {
+            try DirectoryRepair(of: check, to: "/repaired").run()
+        }
+    }
+
+    @Test(arguments: entryCounts) func theRepairOfAnOlderDatabaseCommitsNoReplacedEntry(entryCount: UInt64) throws {
+        let commit = try replace(entryCount: entryCount)
+        let check = try DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: "/data"))
+        defer { check.close() }
+        #expect(check.report.errorCount == 1)
+        _ = try DirectoryRepair(of: check, to: "/repaired").run()
+        #expect(try WALReader.read(disk: disk, directory: "/repaired/member/wal").hardState.commit == commit)
+    }
+}
