@@ -229,6 +229,17 @@ import Testing
         #expect(try WALReader.validSnapshots(disk: disk, directory: directory) == [snapshotRecord(3, term: 2)])
     }
 
+    @Test func aForcedClusterCanHaveASnapshotAtTheIndexOfAnInterruptedOne() throws {
+        let disk = makeDisk()
+        let writer = try makeLog(disk)
+        try writer.saveSnapshot(snapshotRecord(2, term: 2))
+        try writer.append(state: hardState(term: 3, commit: 3), entries: (1...3).map { entry($0, term: 3, [3]) })
+        try writer.saveSnapshot(snapshotRecord(2, term: 3))
+        writer.close()
+        let start = try WALReader.validSnapshots(disk: disk, directory: directory).last
+        #expect(try WALReader.read(disk: disk, directory: directory, from: start).entries == [entry(3, term: 3, [3])])
+    }
+
     @Test func aLateRecordDoesNotHideTheLeadersSnapshot() throws {
         let disk = makeDisk()
         let writer = try makeLog(disk)

@@ -12,7 +12,7 @@ struct RecordCollector {
         case none
         /// The log has the snapshot's record, but no state that commits it. The installation may end here.
         case recorded(WALSnapshot)
-        /// The snapshot has replaced the collected entries. Its state and all later records do not refer to them.
+        /// The snapshot has replaced the collected entries. The later records do not continue them.
         case replacedEntries(index: UInt64)
     }
 
@@ -23,6 +23,8 @@ struct RecordCollector {
     private var metadata: WALMetadata?
     private var encodedMetadata: Bytes = []
     private var hardState = HardState()
+    /// The commit index before its last change.
+    private var previousCommit: UInt64 = 0
     private var entries: [RaftEntry] = []
     private var snapshots: [WALSnapshot] = []
     private var completedSnapshots: [WALSnapshot] = []
@@ -108,26 +110,26 @@ struct RecordCollector {
         guard state.term > 0, !hasLengthDelimitedField(data) else {
             throw RecordError(problem: "an invalid hard state")
         }
-        if case .recorded(let record) = installation, state.commit >= record.index {
-            if replacesEntries(record) {
-                reached(.walSnapshotMissing)
-                installation = .replacedEntries(index: record.index)
-                return
-            }
-            completedSnapshots.append(record)
-            installation = .none
-        }
+        if state.commit != hardState.commit { previousCommit = hardState.commit }
         hardState = state
+        if case .recorded(let record) = installation, state.commit >= record.index {
+            installation = .none
+            complete(record)
+        }
     }
 
     private mutating func addSnapshot(_ record: WALSnapshot) {
         snapshots.append(record)
-        // A member's own snapshots contain only entries that its log shows as committed.
-        if record.index <= hardState.commit {
-            completedSnapshots.append(record)
-        } else {
-            installation = .recorded(record)
-        }
+        // The state precedes a member's own snapshots, and in a log of etcd it can also precede the leader's.
+        if record.index <= hardState.commit { complete(record) } else { installation = .recorded(record) }
+    }
+
+    /// Adds a snapshot that a state has committed.
+    private mutating func complete(_ record: WALSnapshot) {
+        guard replacesEntries(record) else { return completedSnapshots.append(record) }
+        reached(.walSnapshotMissing)
+        installation = .replacedEntries(index: record.index)
+        hardState.commit = previousCommit
     }
 
     /// Returns true if the last entry of a snapshot should be among the collected ones, but is not.

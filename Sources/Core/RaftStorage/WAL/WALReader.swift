@@ -47,7 +47,7 @@ package enum WALReader {
             names[first...], disk: disk, directory: directory, from: start, access: access, retention: retention)
         if let failure { return (contents, failure) }
         guard contents.snapshots.contains(where: { $0.index == start.index && $0.term == start.term }),
-            !contents.snapshots.contains(where: { $0.index == start.index && $0.term != start.term })
+            !contents.completedSnapshots.contains(where: { $0.index == start.index && $0.term != start.term })
         else { return (contents, .snapshotNotFound(index: start.index, term: start.term)) }
         return (contents, nil)
     }
