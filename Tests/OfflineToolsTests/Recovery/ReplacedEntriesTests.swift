@@ -36,15 +36,18 @@ import Testing
     }
 
     /// Appends uncommitted entries, and then the records of an installation. Returns the commit index before them.
+    ///
+    /// - Parameter isStateFirst: Whether the state precedes the snapshot's record, as etcd can write them.
     @discardableResult
-    private func replace(entryCount: UInt64) throws -> UInt64 {
+    private func replace(entryCount: UInt64, isStateFirst: Bool = false) throws -> UInt64 {
         let (before, writer) = try appendUncommitted(entryCount: entryCount)
         defer { writer.close() }
         var (record, state) = (WALSnapshot(), before)
         (record.index, record.term) = (before.commit + 3, before.term + 1)
-        try writer.saveSnapshot(record)
+        if !isStateFirst { try writer.saveSnapshot(record) }
         (state.commit, state.term) = (record.index, record.term)
         try writer.append(state: state, entries: [])
+        if isStateFirst { try writer.saveSnapshot(record) }
         return before.commit
     }
 
@@ -79,9 +82,12 @@ import Testing
         #expect("\(error)".contains("the database lacks the leader's snapshot"))
     }
 
-    @Test(arguments: entryCounts) func theLogDoesNotReplaceALostDatabase(entryCount: UInt64) throws {
+    /// A failed start leaves an empty database.
+    @Test(arguments: entryCounts, [false, true])
+    func theLogDoesNotReplaceALostDatabase(entryCount: UInt64, wasStarted: Bool) throws {
         try replace(entryCount: entryCount)
         disk.lose("/data/member/snap/db")
+        if wasStarted { #expect(throws: NodeError.self) { _ = try SampleMember(disk: disk) } }
         let check = try DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: "/data"))
         defer { check.close() }
         let reason = "there is no usable database, and the log does not contain all entries"
@@ -90,8 +96,9 @@ import Testing
         }
     }
 
-    @Test(arguments: entryCounts) func theRepairOfAnOlderDatabaseCommitsNoReplacedEntry(entryCount: UInt64) throws {
-        let commit = try replace(entryCount: entryCount)
+    @Test(arguments: entryCounts, [false, true])
+    func theRepairOfAnOlderDatabaseCommitsNoReplacedEntry(entryCount: UInt64, isStateFirst: Bool) throws {
+        let commit = try replace(entryCount: entryCount, isStateFirst: isStateFirst)
         let check = try DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: "/data"))
         defer { check.close() }
         #expect(check.report.errorCount == 1)

@@ -42,12 +42,14 @@ package struct DirectoryRepair {
                 try disk.syncDirectory(path)
             }
         }
-        let isDamaged = check.database?.hasErrors ?? true
+        // A start that fails without a database leaves an empty one.
+        let database = !check.isSound && check.database?.store?.appliedIndex == .zero ? nil : check.database
+        let isDamaged = database?.hasErrors ?? true
         if isDamaged, LogCheck.containsAllData(disk: disk, path: check.files.logDirectory) {
             try writeLog(from: WALSnapshot(), nil)
-        } else if isDamaged, let older = olderDatabase() {
+        } else if isDamaged, let older = database.flatMap(olderState) {
             try write(older)
-        } else if let database = check.database {
+        } else if let database {
             try write(database)
         } else {
             throw .nothingToRecover("there is no usable database, and the log does not contain all entries")
@@ -67,8 +69,8 @@ package struct DirectoryRepair {
 
     /// Returns the state of the database before its last transaction, if it has no errors and the log contains the
     /// entries after it.
-    private func olderDatabase() -> DatabaseCheck? {
-        guard let current = check.database, let log = check.log, log.isComplete, let bolt = try? current.bolt.previous()
+    private func olderState(of current: DatabaseCheck) -> DatabaseCheck? {
+        guard let log = check.log, log.isComplete, let bolt = try? current.bolt.previous()
         else { return nil }
         let older = DatabaseCheck(bolt, file: current.file)
         guard !older.hasErrors, let index = older.store?.appliedIndex, index.rawValue >= log.start.index else {
