@@ -3,6 +3,7 @@ import Node
 import OfflineTools
 import Primitives
 import SimulatedPlatform
+import Store
 import Testing
 
 @Suite struct DirectoryRepairTests {
@@ -39,6 +40,17 @@ import Testing
         try member.put("later", [])
         member.close()
         #expect(try SampleMember(disk: member.disk).state().revision == state.revision + 1)
+    }
+
+    @Test func aDatabaseThatHasLostItsIndexIsRecoveredFromItsOlderState() throws {
+        let store = try Store.open(disk: disk, path: "/data/member/snap/db")
+        store.delete(.meta, key: MetaKey.consistentIndex)
+        try store.commitChanges()
+        store.close()
+        let check = try DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: "/data"))
+        #expect(check.report.errorCount > 0)
+        check.close()
+        #expect(try SampleMember(disk: try repaired()).state() == state)
     }
 
     @Test func theDamagedDirectoryStaysUnchanged() throws {

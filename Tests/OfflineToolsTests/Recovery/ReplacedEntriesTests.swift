@@ -97,12 +97,13 @@ import Testing
     }
 
     @Test(arguments: entryCounts, [false, true])
-    func theRepairOfAnOlderDatabaseCommitsNoReplacedEntry(entryCount: UInt64, isStateFirst: Bool) throws {
+    func theRepairOfAnOlderDatabaseKeepsNoReplacedEntry(entryCount: UInt64, isStateFirst: Bool) throws {
         let commit = try replace(entryCount: entryCount, isStateFirst: isStateFirst)
         let check = try DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: "/data"))
         defer { check.close() }
         #expect(check.report.errorCount == 1)
         _ = try DirectoryRepair(of: check, to: "/repaired").run()
-        #expect(try WALReader.read(disk: disk, directory: "/repaired/member/wal").hardState.commit == commit)
+        let log = try WALReader.read(disk: disk, directory: "/repaired/member/wal")
+        #expect(log.hardState.commit == commit && log.lastIndex == LogIndex(commit))
     }
 }

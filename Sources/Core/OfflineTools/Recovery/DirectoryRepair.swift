@@ -47,7 +47,7 @@ package struct DirectoryRepair {
         let isDamaged = database?.hasErrors ?? true
         if isDamaged, LogCheck.containsAllData(disk: disk, path: check.files.logDirectory) {
             try writeLog(from: WALSnapshot(), nil)
-        } else if isDamaged, let older = database.flatMap(olderState) {
+        } else if isDamaged, let older = olderDatabase() {
             try write(older)
         } else if let database {
             try write(database)
@@ -69,11 +69,12 @@ package struct DirectoryRepair {
 
     /// Returns the state of the database before its last transaction, if it has no errors and the log contains the
     /// entries after it.
-    private func olderState(of current: DatabaseCheck) -> DatabaseCheck? {
-        guard let log = check.log, log.isComplete, let bolt = try? current.bolt.previous()
+    private func olderDatabase() -> DatabaseCheck? {
+        guard let current = check.database, let log = check.log, log.isComplete, let bolt = try? current.bolt.previous()
         else { return nil }
         let older = DatabaseCheck(bolt, file: current.file)
-        guard !older.hasErrors, let index = older.store?.appliedIndex, index.rawValue >= log.start.index else {
+        guard !older.hasErrors, let index = older.store?.appliedIndex, index > .zero, index.rawValue >= log.start.index
+        else {
             return nil
         }
         return older

@@ -129,7 +129,9 @@ struct RecordCollector {
         guard replacesEntries(record) else { return completedSnapshots.append(record) }
         reached(.walSnapshotMissing)
         installation = .replacedEntries(index: record.index)
+        // A repair keeps these contents. A leader would commit the replaced entries if a matching one followed them.
         hardState.commit = previousCommit
+        entries.removeAll { [previousCommit] in $0.index > previousCommit }
     }
 
     /// Returns true if the last entry of a snapshot should be among the collected ones, but is not.
