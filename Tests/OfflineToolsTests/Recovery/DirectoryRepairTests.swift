@@ -19,7 +19,8 @@ import Testing
     }
 
     /// Repairs the directory, and returns the repaired one as the data directory of another disk.
-    private func repaired() throws -> SimulatedDisk {
+    private func repaired(_ other: SimulatedDisk? = nil) throws -> SimulatedDisk {
+        let disk = other ?? disk
         let check = try DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: "/data"))
         defer { check.close() }
         let report = try DirectoryRepair(of: check, to: "/repaired").run()
@@ -42,7 +43,7 @@ import Testing
         #expect(try SampleMember(disk: member.disk).state().revision == state.revision + 1)
     }
 
-    @Test func aDatabaseThatHasLostItsIndexIsRecoveredFromItsOlderState() throws {
+    private func loseIndex(on disk: SimulatedDisk) throws {
         let store = try Store.open(disk: disk, path: "/data/member/snap/db")
         store.delete(.meta, key: MetaKey.consistentIndex)
         try store.commitChanges()
@@ -50,7 +51,21 @@ import Testing
         let check = try DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: "/data"))
         #expect(check.report.errorCount > 0)
         check.close()
+    }
+
+    @Test func aDatabaseThatHasLostItsIndexIsRecoveredFromItsOlderState() throws {
+        try loseIndex(on: disk)
         #expect(try SampleMember(disk: try repaired()).state() == state)
+    }
+
+    @Test func aCompleteLogIsNotAppliedTwiceToADatabaseThatHasLostItsIndex() throws {
+        let member = try SampleMember()
+        try member.put("key", [1])
+        try member.wait(milliseconds: 100)
+        let disk = SampleMember.stoppedDisk(member.disk)
+        try loseIndex(on: disk)
+        #expect(throws: NodeError.self) { _ = try SampleMember(disk: SampleMember.stoppedDisk(disk)) }
+        #expect(try SampleMember(disk: try repaired(disk)).state() == member.state())
     }
 
     @Test func theDamagedDirectoryStaysUnchanged() throws {

@@ -82,12 +82,20 @@ import Testing
         #expect("\(error)".contains("the database lacks the leader's snapshot"))
     }
 
-    /// A failed start leaves an empty database.
-    @Test(arguments: entryCounts, [false, true])
-    func theLogDoesNotReplaceALostDatabase(entryCount: UInt64, wasStarted: Bool) throws {
+    /// A failed start leaves an empty database, which does not show whether there are other members.
+    @Test func theRepairAfterAFailedStartWarnsOfMissingEntries() throws {
+        let commit = try replace(entryCount: 4)
+        disk.lose("/data/member/snap/db")
+        #expect(throws: NodeError.self) { _ = try SampleMember(disk: disk) }
+        let check = try DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: "/data"))
+        defer { check.close() }
+        #expect(try DirectoryRepair(of: check, to: "/repaired").run().text.contains("may lack entries"))
+        #expect(try WALReader.read(disk: disk, directory: "/repaired/member/wal").lastIndex == LogIndex(commit))
+    }
+
+    @Test(arguments: entryCounts) func theLogDoesNotReplaceALostDatabase(entryCount: UInt64) throws {
         try replace(entryCount: entryCount)
         disk.lose("/data/member/snap/db")
-        if wasStarted { #expect(throws: NodeError.self) { _ = try SampleMember(disk: disk) } }
         let check = try DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: "/data"))
         defer { check.close() }
         let reason = "there is no usable database, and the log does not contain all entries"

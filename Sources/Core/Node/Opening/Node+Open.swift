@@ -77,6 +77,10 @@ struct NodeOpening {
             store, usesIndexFile: hasIndexFile, report)
         var log = try openLog()
         try check(log)
+        // The entries would be applied a second time.
+        guard log.isNew || store.appliedIndex > .zero || applier.mvcc.currentRevision <= 1 else {
+            throw .inconsistent("the store has keys, but no index of its last entry")
+        }
         var notes = notes + addressSpaceNotes + truncationNotes(log)
         notes += try recoverMembership(log, applier)
         // Raft needs the configuration that results from all committed entries, so apply them first.

@@ -85,6 +85,10 @@ struct DatabaseCheck {
     private mutating func readRecords() {
         do throws(StoreError) {
             let store = try Store(file: bolt.file)
+            guard store.appliedIndex > .zero || keys.recordCount == 0 else {
+                let problem = "the database has keys, but no index of its last entry"
+                return findings.append(Finding(.error, file, at: "bucket meta", problem, recovery: "the keys"))
+            }
             self.store = store
             cluster = read("members", from: store) { (store) throws(StoreError) in try Cluster(store: store) }
             leases = read("leases", from: store) { (store) throws(StoreError) in try Lessor(store: store) }

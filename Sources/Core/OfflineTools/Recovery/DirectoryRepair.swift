@@ -42,21 +42,25 @@ package struct DirectoryRepair {
                 try disk.syncDirectory(path)
             }
         }
-        // A start that fails without a database leaves an empty one.
-        let database = !check.isSound && check.database?.store?.appliedIndex == .zero ? nil : check.database
-        let isDamaged = database?.hasErrors ?? true
+        let isDamaged = check.database?.hasErrors ?? true
         if isDamaged, LogCheck.containsAllData(disk: disk, path: check.files.logDirectory) {
+            do throws(StoreError) {
+                try Store.open(disk: disk, path: target.databasePath).close()
+            } catch {
+                throw .failed("\(error)")
+            }
             try writeLog(from: WALSnapshot(), nil)
         } else if isDamaged, let older = olderDatabase() {
             try write(older)
-        } else if let database {
+        } else if let database = check.database {
             try write(database)
         } else {
             throw .nothingToRecover("there is no usable database, and the log does not contain all entries")
         }
         let result = try DirectoryCheck(disk: disk, files: target)
         defer { result.close() }
-        if !check.isSound, result.database?.cluster?.members.count ?? 0 > 1 { result.add(Self.quorumWarning) }
+        // An empty database does not show whether there are other members.
+        if !check.isSound, result.database?.cluster?.members.count != 1 { result.add(Self.quorumWarning) }
         return result.report
     }
 
@@ -73,8 +77,7 @@ package struct DirectoryRepair {
         guard let current = check.database, let log = check.log, log.isComplete, let bolt = try? current.bolt.previous()
         else { return nil }
         let older = DatabaseCheck(bolt, file: current.file)
-        guard !older.hasErrors, let index = older.store?.appliedIndex, index > .zero, index.rawValue >= log.start.index
-        else {
+        guard !older.hasErrors, let index = older.store?.appliedIndex, index.rawValue >= log.start.index else {
             return nil
         }
         return older
