@@ -67,6 +67,11 @@ import Testing
             .error, database, "the database is empty, but a snapshot was restored into it",
             recovery: "nothing: restore the snapshot again")
         #expect(try directory.findings() == [expected])
+        let check = try DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: "/data"))
+        defer { check.close() }
+        #expect(throws: RecoveryError.nothingToRecover("the database is empty; restore its snapshot again")) {
+            try DirectoryRepair(of: check, to: "/repaired").run()
+        }
     }
 
     /// Only the file that the next start uses is verified. The other one would be an error.

@@ -69,7 +69,7 @@ package struct DirectoryRepair {
     private static let quorumWarning = Finding(
         .warning, "member/wal", "the member may lack entries that it had acknowledged to the other members",
         recovery: "if they still have a quorum, remove this member and add it again instead; otherwise start it with "
-            + "--force-new-cluster")
+            + "--force-new-cluster, unless it is the only member")
 
     /// Returns the state of the database before its last transaction, if it has no errors and the log contains the
     /// entries after it.
@@ -94,8 +94,11 @@ package struct DirectoryRepair {
     // MARK: Database
 
     private func write(_ database: DatabaseCheck) throws(RecoveryError) {
-        guard database.store != nil else {
+        guard let store = database.store else {
             throw .nothingToRecover("the position of the database in the log cannot be read")
+        }
+        if store.appliedIndex == .zero, check.log?.contents?.beginsWithRestoredSnapshot ?? false {
+            throw .nothingToRecover("the database is empty; restore its snapshot again")
         }
         let contents: SnapshotContents
         do throws(StoreError) {
