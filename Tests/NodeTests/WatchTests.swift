@@ -124,6 +124,17 @@ import Watch
         #expect(streams.map(messageCount) == [0, 1])
     }
 
+    @Test func aRejectionThatWouldBeChargedWaitsForTheBudget() throws {
+        var settings = TestMember.settings
+        settings.responses.minByteCount = 40
+        let member = try TestMember.ready(settings: settings)
+        member.node.responses.hold(byteCount: settings.responses.maxByteCount, on: RequestToken(.call, 1000))
+        let stream = watch(member, "key", from: -1)
+        #expect(member.node.watches.nextMessage(stream) == nil)
+        member.node.responses.hold(byteCount: 0, on: RequestToken(.call, 1000))
+        #expect(member.node.watches.nextMessage(stream)?.body.count ?? 0 > 40)
+    }
+
     /// The revision is held in the first case, and deferred in the second.
     @Test(arguments: [1 << 20, 0]) func aRevisionAboveHalfOfTheBudgetEndsTheStream(sharedByteCount: Int) throws {
         var settings = TestMember.settings

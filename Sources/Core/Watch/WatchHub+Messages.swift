@@ -10,7 +10,7 @@ extension WatchHub {
     ///
     /// - Parameters:
     ///   - maxByteCount: Maximum length of a message, or of all its fragments together.
-    ///   - shortByteCount: Returns nil unless the events are certainly shorter than this. The stream then stays
+    ///   - shortByteCount: Returns nil unless the message is certainly shorter than this. The stream then stays
     ///     announced, and the caller must try again.
     /// - Throws: `.store` if a record cannot be read. `responseTooLarge`, after which the stream must be closed.
     package func nextMessage(_ id: WatchStreamID, maxByteCount: Int = .max, shortByteCount: Int? = nil)
@@ -19,16 +19,22 @@ extension WatchHub {
         guard let stream = streams[id] else { return nil }
         if let fragment = stream.fragments.popFirst() { return fragment }
         while true {
-            if let shortByteCount, case .events(let watcher, _) = stream.firstItem,
-                !hasShortEvents(watcher, byteCount: shortByteCount)
-            {
-                return nil
-            }
+            if let shortByteCount, let item = stream.firstItem, !isShort(item, byteCount: shortByteCount) { return nil }
             guard let item = stream.takeFirst() else { break }
             if let message = try message(item, on: stream, maxByteCount) { return message }
         }
         stream.isAnnounced = false
         return nil
+    }
+
+    /// Returns whether the message for an item is certainly shorter than a number of bytes.
+    private func isShort(_ item: WatchStream.Item, byteCount: Int) -> Bool {
+        switch item {
+        case .events(let watcher, _): hasShortEvents(watcher, byteCount: byteCount)
+        case .rejected(let reason, _): Self.headerByteCount + reason.count < byteCount
+        // The others consist of a few numbers.
+        default: true
+        }
     }
 
     /// Returns whether the next events of a watcher together are shorter than a number of bytes. Returns false if this
