@@ -69,6 +69,8 @@ extension ClusterSimulation {
         // Without leases, there are no owners.
         if committed.model.leases.isEmpty, locks.isWaiting { return "clients wait for locks" }
         if users.isWaiting { return "an administrator waits" }
+        // Until its successor has started, the cluster may lack a quorum.
+        if let host = hosts.first(where: \.isCorrupted) { return "\(host.name) is not replaced" }
         return instability(of: hosts)
     }
 
