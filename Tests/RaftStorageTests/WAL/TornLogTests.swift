@@ -191,4 +191,23 @@ import Testing
         let contents = try WALReader.read(disk: disk, directory: directory)
         #expect(contents.hardState == hardState(term: 7, vote: 0, commit: 1))
     }
+
+    /// The sector contains the length field of the second entry, or a part of its data.
+    @Test(arguments: [(0, 1), (4096, 1), (4096, 0)] as [(Int, UInt8)])
+    func aLostSectorBeforeLargeSyncedEntriesIsNoTornWrite(distance: Int, filler: UInt8) throws {
+        let disk = makeDisk()
+        let writer = try makeLog(disk, segmentByteCount: 16 << 20)
+        var offsets: [Int] = []
+        for index in 1...5 as ClosedRange<UInt64> {
+            offsets.append(writer.offset)
+            let data = Bytes(repeating: 1, count: 8192) + Bytes(repeating: filler, count: 1_500_000)
+            try writer.append(state: hardState(term: 1, commit: index - 1), entries: [entry(index, term: 1, data)])
+            try writer.sync()
+        }
+        disk.replace(with: Bytes(repeating: 0, count: 1024), at: offsets[1] + distance, of: writer.tail.file.path)
+        let error = #expect(throws: WALError.self) {
+            _ = try WALReader.read(disk: disk, directory: writer.directory, from: nil)
+        }
+        #expect(error?.description.contains("followed by later records") == true)
+    }
 }

@@ -12,7 +12,7 @@ internal import Primitives
 // The rules here are stricter: every write accepted as torn here is also torn for etcd.
 extension SegmentReader {
     static let sectorByteCount = 512
-    /// Size of the range after an unreadable frame that is searched for records, in bytes.
+    /// The search for records after an unreadable frame ends at a range of this many zero bytes.
     private static let searchByteCount = 1 << 20
 
     /// Returns true if an interrupted write explains the unreadable frame at the offset.
@@ -65,18 +65,22 @@ extension SegmentReader {
     /// snapshot record is always synced separately. If entries follow a state twice, or if any record follows a
     /// snapshot record, the preceding data was synced. It is then corrupt, not torn.
     mutating func hasSyncedRecords(from start: Int) throws(WALError) -> Bool {
-        let limit = min(fileByteCount, start + SegmentReader.searchByteCount)
-        guard start < limit, try !isZero(start..<limit) else { return false }
         var position = start
+        var limit = start
         // Limits the search, in bytes. Data can be crafted so that records seem to be nested in other records.
-        var remainingWork = 64 << 20
-        while position + FrameLength.byteCount <= limit, remainingWork > 0 {
+        var remainingWork = 256 << 20
+        while position + FrameLength.byteCount <= fileByteCount, remainingWork > 0 {
+            if position >= limit {
+                limit = min(fileByteCount, position + SegmentReader.searchByteCount)
+                if try isZero(position..<limit) { return false }
+            }
             var run = RecordRun()
             let runStart = position
-            while let (record, end) = try soundRecord(at: position, before: limit), run.continues(with: record) {
+            while let length = try plausibleFrame(at: position) {
+                remainingWork -= length.paddedByteCount
+                guard let record = try record(at: position, length), run.continues(with: record) else { break }
                 if run.isAfterSync { return true }
-                remainingWork -= end - position
-                position = end
+                position += FrameLength.byteCount + length.paddedByteCount
             }
             // A single valid record may be a coincidence; two with consecutive checksums are not.
             if run.recordCount < 2 { position = runStart + FrameLength.byteCount }
@@ -84,16 +88,14 @@ extension SegmentReader {
         return false
     }
 
-    /// Returns the record of the frame at a position, and the position of the next frame; nil if there is no valid
-    /// frame that ends at or before `limit`.
-    private mutating func soundRecord(at position: Int, before limit: Int) throws(WALError) -> (WALRecord, Int)? {
+    /// Returns the length of the frame at a position; nil unless it is within the file, and begins like a record.
+    private mutating func plausibleFrame(at position: Int) throws(WALError) -> FrameLength? {
         let start = position + FrameLength.byteCount
-        guard start <= limit, let length = FrameLength(encoded: try word(at: position)),
-            length.paddedByteCount <= limit - start,
-            RecordHead(try bytes(at: start, count: 64)) == .record(byteCount: length.recordByteCount),
-            let record = try record(at: position, length)
+        guard start <= fileByteCount, let length = FrameLength(encoded: try word(at: position)),
+            length.paddedByteCount <= fileByteCount - start,
+            RecordHead(try bytes(at: start, count: 64)) == .record(byteCount: length.recordByteCount)
         else { return nil }
-        return (record, start + length.paddedByteCount)
+        return length
     }
 }
 
