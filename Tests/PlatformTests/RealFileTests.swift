@@ -116,6 +116,14 @@ import Testing
         }
     }
 
+    @Test(arguments: [DiskLock.flock, .openFileDescription], [false, true])
+    func aFileThatHasLostItsNameCannotBeLocked(_ kind: DiskLock, isReplaced: Bool) throws {
+        let file = try disk.open(path, .create)
+        try disk.rename(path, to: path + ".old")
+        if isReplaced { try disk.open(path, .createNew).close() }
+        #expect(diskError { () throws(DiskError) in try file.lock(kind) } == .locked)
+    }
+
     @Test(arguments: [DiskLock.flock, .openFileDescription])
     func aLockExcludesOtherOpenFiles(_ kind: DiskLock) throws {
         let first = try disk.open(path, .create)
@@ -129,6 +137,14 @@ import Testing
         let reader = try disk.open(path, .readOnly)
         let expected: DiskError.Kind = kind == .flock ? .locked : .other(EBADF)
         #expect(diskError { () throws(DiskError) in try reader.lock(kind) } == expected)
+    }
+
+    @Test func aSharedLockExcludesOnlyWriters() throws {
+        let file = try disk.open(path, .create)
+        defer { file.close() }
+        try file.lock(.sharedFlock)
+        #expect(exitStatus(of: ["flock", "-n", "-s", path, "true"]) == 0)
+        #expect(exitStatus(of: ["flock", "-n", path, "true"]) == 1)
     }
 
     @Test func aLockExcludesAnotherProcess() throws {

@@ -162,6 +162,14 @@ func diskError(_ body: () throws(DiskError) -> Void) -> DiskError.Kind? {
         #expect(disk.usedByteCount == 0)
     }
 
+    @Test(arguments: [DiskLock.flock, .openFileDescription], [false, true])
+    func aFileThatHasLostItsNameCannotBeLocked(_ kind: DiskLock, isReplaced: Bool) throws {
+        let file = try disk.open("/a", .create)
+        try disk.rename("/a", to: "/b")
+        if isReplaced { try disk.open("/a", .createNew).close() }
+        #expect(diskError { () throws(DiskError) in try file.lock(kind) } == .locked)
+    }
+
     @Test(arguments: [DiskLock.flock, .openFileDescription])
     func aLockExcludesOtherOpenFiles(_ kind: DiskLock) throws {
         let first = try disk.open("/a", .create)

@@ -82,6 +82,21 @@ extension Disk {
         return status.byteCount
     }
 
+    /// Creates and locks an empty file. Replaces one that an interrupted process has left.
+    ///
+    /// - Throws: `DiskError.Kind.locked` or `exists` if another process is doing the same.
+    package func createLocked(_ path: String, _ kind: DiskLock) throws(DiskError) -> any DiskFile {
+        if try exists(path) {
+            let old = try open(path, .readWrite)
+            defer { old.close() }
+            try old.lock(kind)
+            try remove(path)
+        }
+        let file = try open(path, .createNew)
+        try file.lock(kind)
+        return file
+    }
+
     /// Removes a file, or a directory with its contents. Symbolic links are removed, not followed. Succeeds if the path
     /// does not exist. Durable only after `syncDirectory` of the parent.
     package func removeTree(_ path: String) throws(DiskError) {
@@ -134,7 +149,8 @@ package protocol DiskFile: AnyObject, Sendable {
     /// Makes the contents and length durable (`fdatasync`). After an error, the state of the file is unknown, and the
     /// call must not be repeated.
     func sync() throws(DiskError)
-    /// Acquires an exclusive lock without waiting. Throws `DiskError.Kind.locked` if another open file has the lock.
+    /// Acquires a lock without waiting. Throws `DiskError.Kind.locked` if another open file has a conflicting one, or
+    /// if `path` no longer leads to this file: the previous holder may have replaced it since it was opened.
     func lock(_ kind: DiskLock) throws(DiskError)
     /// Maps the file for reading. The address never changes, and the file can grow up to the `reservedByteCount` of the
     /// mapping. That is less than requested if the address space of the process is limited (`ulimit -v`).
@@ -152,6 +168,8 @@ package protocol DiskFile: AnyObject, Sendable {
 package enum DiskLock: Sendable {
     /// `flock(2)`, which bbolt uses for its file.
     case flock
+    /// The same for readers, which do not exclude each other.
+    case sharedFlock
     /// An open file description write lock, which etcd uses for its WAL segments.
     case openFileDescription
 }

@@ -77,7 +77,12 @@ package struct SnapshotRestore {
                 try DataDirectory.make(unfinished.snapDirectory, disk)
             }
             try copyDatabase(of: snapshot, to: unfinished.storePath, disk)
-            let revision = try changeDatabase(BackendFile(disk: disk, path: unfinished.storePath), bootstrap)
+            let revision: Int64?
+            do {
+                let store = try BackendFile(disk: disk, path: unfinished.storePath).openExisting()
+                defer { store.close() }
+                revision = try changeDatabase(store, bootstrap)
+            }
             try writeLog(unfinished, bootstrap, disk)
             try reporting { () throws(DiskError) in try finish(unfinished, releasing: lock, disk) }
             return revision
@@ -113,13 +118,18 @@ package struct SnapshotRestore {
         var restore = SnapshotRestore(
             snapshotPath: settings.storePath, dataDirectory: settings.dataDirectory, members: members)
         restore.name = settings.name
-        guard try restore.isUnused(disk) else { return false }
+        guard try restore.hasUnusedLog(disk) else { return false }
+        // The store's lock excludes other starts, one of which may have created the log in the meantime.
+        let store = try BackendFile(disk: disk, path: settings.storePath).openExisting()
+        defer { store.close() }
+        let hasLog = try reporting { () throws(NodeError) in try Node.hasLog(disk: disk, settings: settings) }
+        guard store.appliedTerm == ClusterBootstrap.term, !hasLog else { return false }
         var unfinished = restore.restored
         // The log directory itself stays, because it can be a link or a mount point.
         unfinished.walDirectory = "\(settings.logDirectory)/\(StagingDirectory.name)"
         let bootstrap = ClusterBootstrap(members: members, clusterToken: settings.clusterToken)
         try reporting { () throws(DiskError) in try disk.removeTree(unfinished.logDirectory) }
-        _ = try restore.changeDatabase(BackendFile(disk: disk, path: settings.storePath), bootstrap)
+        _ = try restore.changeDatabase(store, bootstrap)
         try restore.writeLog(unfinished, bootstrap, disk)
         try reporting { () throws(DiskError) in
             let segments = try disk.list(unfinished.logDirectory)
@@ -132,20 +142,15 @@ package struct SnapshotRestore {
         return true
     }
 
-    /// Returns whether the data directory is restored, and neither its log nor its database has reached the term of an
-    /// election.
-    private func isUnused(_ disk: any Disk) throws(OfflineError) -> Bool {
+    /// Returns whether the data directory contains a log that has not reached the term of an election.
+    private func hasUnusedLog(_ disk: any Disk) throws(OfflineError) -> Bool {
         let directory = restored.logDirectory
-        let isFirstTerm = try reporting { () throws(WALError) in
+        return try reporting { () throws(WALError) in
             guard try WALReader.exists(disk: disk, directory: directory) else { return false }
             let start = try WALReader.validSnapshots(disk: disk, directory: directory).last
             return try WALReader.read(disk: disk, directory: directory, from: start).hardState.term
                 == ClusterBootstrap.term.rawValue
         }
-        guard isFirstTerm else { return false }
-        let store = try BackendFile(disk: disk, path: restored.storePath).openExisting()
-        defer { store.close() }
-        return store.appliedTerm == ClusterBootstrap.term
     }
 
     private func checkTargets(_ disk: any Disk) throws(OfflineError) {
@@ -185,9 +190,7 @@ package struct SnapshotRestore {
 
     /// Replaces everything in the database that refers to the old cluster: its members and the position in its log.
     /// Returns the new revision if it was increased.
-    private func changeDatabase(_ file: BackendFile, _ bootstrap: ClusterBootstrap) throws(OfflineError) -> Int64? {
-        let store = try file.openExisting()
-        defer { store.close() }
+    private func changeDatabase(_ store: Store, _ bootstrap: ClusterBootstrap) throws(OfflineError) -> Int64? {
         let increase = try revisionIncrease + update(store)
         try reporting { () throws(StoreError) in
             let cluster = try Cluster(store: store)
@@ -207,7 +210,7 @@ package struct SnapshotRestore {
     /// start. Returns the new revision.
     private func increaseRevision(_ store: Store, by revisionIncrease: UInt64) throws(OfflineError) -> Int64 {
         let latest = try reporting { () throws(MVCCError) in try MVCCStore(store: store).currentRevision }
-        guard revisionIncrease <= UInt64(MVCCStore.greatestRevision - latest) else {
+        guard revisionIncrease <= UInt64(clamping: MVCCStore.greatestRevision - latest) else {
             throw OfflineError("revision \(latest) cannot be increased by \(revisionIncrease)")
         }
         let revision = latest + Int64(revisionIncrease)

@@ -93,8 +93,8 @@ package final class RealFile: DiskFile {
     package func lock(_ kind: DiskLock) throws(DiskError) {
         let descriptor = number
         switch kind {
-        case .flock:
-            if retryingInterrupts({ flock(descriptor, LOCK_EX | LOCK_NB) }) == -1 {
+        case .flock, .sharedFlock:
+            if retryingInterrupts({ flock(descriptor, (kind == .flock ? LOCK_EX : LOCK_SH) | LOCK_NB) }) == -1 {
                 throw DiskError.last("flock", path)
             }
         case .openFileDescription:
@@ -104,6 +104,19 @@ package final class RealFile: DiskFile {
                 throw DiskError.last("fcntl", path)
             }
         }
+        guard try isAtPath() else { throw DiskError(.locked, operation: "lock", path: path) }
+    }
+
+    private func isAtPath() throws(DiskError) -> Bool {
+        let path = path
+        var own = stat()
+        var named = stat()
+        if retryingInterrupts({ unsafe fstat(number, &own) }) == -1 { throw DiskError.last("fstat", path) }
+        if retryingInterrupts({ unsafe stat(path, &named) }) == -1 {
+            if errno == ENOENT { return false }
+            throw DiskError.last("stat", path)
+        }
+        return own.st_dev == named.st_dev && own.st_ino == named.st_ino
     }
 
     package func map(reservedByteCount: Int) throws(DiskError) -> FileMapping {

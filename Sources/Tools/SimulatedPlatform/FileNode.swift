@@ -14,6 +14,7 @@ final class FileNode {
     /// Handle of the open file that holds each lock; nil if the lock is free.
     var flockHolder: Int?
     var openFileDescriptionLockHolder: Int?
+    var sharedFlockHolders = Set<Int>()
     private var mappings: [SimulatedMapping] = []
 
     init(number: Int, permissions: UInt16) {

@@ -119,13 +119,19 @@ final class SimulatedFile: DiskFile, @unchecked Sendable {
         switch kind {
         case .flock:
             if let holder = node.flockHolder, holder != handle { throw failure(.locked, .lock) }
+            guard node.sharedFlockHolders.isSubset(of: [handle]) else { throw failure(.locked, .lock) }
             node.flockHolder = handle
+        case .sharedFlock:
+            if let holder = node.flockHolder, holder != handle { throw failure(.locked, .lock) }
+            node.flockHolder = nil
+            node.sharedFlockHolders.insert(handle)
         case .openFileDescription:
             // As on Linux, a write lock requires a file that is open for writing.
             try requireWritable(.lock)
             if let holder = node.openFileDescriptionLockHolder, holder != handle { throw failure(.locked, .lock) }
             node.openFileDescriptionLockHolder = handle
         }
+        guard case .file(let named) = disk.node(at: path), named === node else { throw failure(.locked, .lock) }
     }
 
     func map(reservedByteCount: Int) throws(DiskError) -> FileMapping {
@@ -149,6 +155,7 @@ final class SimulatedFile: DiskFile, @unchecked Sendable {
         mappings = []
         if node.flockHolder == handle { node.flockHolder = nil }
         if node.openFileDescriptionLockHolder == handle { node.openFileDescriptionLockHolder = nil }
+        node.sharedFlockHolders.remove(handle)
         node.openCount -= 1
         disk.releaseIfUnused(node)
     }

@@ -161,7 +161,9 @@ import Testing
 
     /// The later entries of the log would be applied to the keys of the other cluster.
     @Test(arguments: [5, 45]) func theDatabaseOfAnotherClusterIsRejected(keyCount: Int) throws {
-        let (own, other) = (try SampleMember(), try SampleMember(clusterToken: "other"))
+        var settings = SampleMember.settings
+        settings.clusterToken = "other"
+        let (own, other) = (try SampleMember(), try SampleMember(settings: settings))
         for member in [own, other] {
             for number in 0..<keyCount {
                 try member.put("key \(number)", [1])

@@ -20,6 +20,7 @@ final class SampleMember {
     }
 
     let disk: SimulatedDisk
+    let settings: NodeSettings
     private let clock = SimulatedClock(unixNanoseconds: 1_700_000_000_000_000_000)
     private let opened: Node.Opened
     private var logJobs: [LogJob] = []
@@ -30,15 +31,20 @@ final class SampleMember {
 
     private var node: Node { opened.node }
 
-    init(disk: SimulatedDisk = SimulatedDisk(), clusterToken: String = "etcd-cluster") throws {
-        self.disk = disk
+    /// Small limits, so that a few entries cause snapshots and new segments.
+    static var settings: NodeSettings {
         var settings = NodeSettings(dataDirectory: "/data")
-        settings.clusterToken = clusterToken
         settings.logSettings.segmentByteCount = 16_000
         settings.snapshotEntryCount = 40
         settings.snapshotCatchUpEntryCount = 5
         settings.maxWALCount = 2
         settings.maxSnapshotCount = 2
+        return settings
+    }
+
+    init(disk: SimulatedDisk = SimulatedDisk(), settings: NodeSettings = settings) throws {
+        self.disk = disk
+        self.settings = settings
         opened = try Node.open(
             disk: disk, settings: settings, monotonicNanoseconds: clock.monotonicNanoseconds(),
             unixNanoseconds: clock.unixNanoseconds())

@@ -221,6 +221,6 @@ import Testing
         }
         #expect(found > 30)
         // The writes of pages in the last two commits.
-        #expect(foundByChecksumAlone == (isLost ? [105, 106, 107, 108, 115, 116] : [105, 106, 107]))
+        #expect(foundByChecksumAlone == (isLost ? [106, 107, 108, 109, 116, 117] : [106, 107, 108]))
     }
 }

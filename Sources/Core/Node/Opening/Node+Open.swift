@@ -41,11 +41,6 @@ extension Node {
         } catch {
             throw .disk(error)
         }
-        do throws(SnapshotError) {
-            try SnapshotDirectory(disk: disk, path: settings.snapDirectory).removeLeftovers()
-        } catch {
-            throw .snapshot(error)
-        }
         let (store, recovered) = try InterruptedInstallation(disk: disk, settings: settings).openStore()
         if let recovered { notes.append(recovered) }
         do throws(NodeError) {

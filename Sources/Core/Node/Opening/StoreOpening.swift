@@ -95,26 +95,29 @@ struct InterruptedInstallation {
     let disk: any Disk
     let settings: NodeSettings
 
-    /// Opens the store. If the log requires it, the file of a received snapshot replaces the store's file first.
+    /// Opens the store, and removes temporary files. If the log requires it, the file of a received snapshot replaces
+    /// the store's file.
     ///
     /// - Returns: The store, and a message for the operator.
     func openStore() throws(NodeError) -> (Store, note: String?) {
         let opening = StoreOpening(disk: disk, settings: settings)
         let directory = SnapshotDirectory(disk: disk, path: settings.snapDirectory)
-        let received = try onSnapshots { () throws(SnapshotError) in try directory.databases() }
         var store = try opening.openStore(settings.storePath)
-        if received.isEmpty { return (store, nil) }
         do throws(NodeError) {
+            // Until the store is locked, these files can belong to a running member.
+            try onSnapshots { () throws(SnapshotError) in try directory.removeLeftovers() }
+            let received = try onSnapshots { () throws(SnapshotError) in try directory.databases() }
+            if received.isEmpty { return (store, nil) }
             var note: String?
             if let record = try newestRecord(), record.index > store.appliedIndex.rawValue,
                 received.contains(LogIndex(record.index))
             {
                 reached(.nodeInstallationCompletedAtStart)
                 let index = LogIndex(record.index)
-                store.close()
                 try onSnapshots { () throws(SnapshotError) in
                     try directory.moveDatabase(of: index, at: settings.storePath)
                 }
+                store.close()
                 store = try opening.openStore(settings.storePath)
                 guard store.appliedIndex == index, store.appliedTerm == Term(record.term) else {
                     throw .inconsistent(

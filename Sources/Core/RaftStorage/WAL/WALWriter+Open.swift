@@ -29,7 +29,7 @@ extension WALWriter {
             try disk.makeDirectory(directory)
             let temporary = "\(directory)/\(preparedNames[0])"
             do throws(DiskError) {
-                let file = try createSegment(disk, temporary, head, settings)
+                let file = try createSegment(disk, temporary, for: path, head, settings)
                 try disk.rename(temporary, to: path)
                 file.wasRenamed(to: path)
                 for path in [path, directory] + ancestors { try disk.syncDirectory(parent(of: path)) }
@@ -44,13 +44,13 @@ extension WALWriter {
             lastIndex: .zero)
     }
 
-    /// Creates and syncs the first segment. Replaces the file of an interrupted attempt.
+    /// Creates and syncs the first segment under a temporary name.
     private static func createSegment(
-        _ disk: any Disk, _ path: String, _ head: Bytes, _ settings: WALSettings
+        _ disk: any Disk, _ temporary: String, for path: String, _ head: Bytes, _ settings: WALSettings
     ) throws(DiskError) -> any DiskFile {
-        if try disk.exists(path) { try disk.remove(path) }
-        let file = try disk.open(path, .createNew)
-        try file.lock(.openFileDescription)
+        let file = try disk.createLocked(temporary, .openFileDescription)
+        // Another member with the same `--wal-dir` may have finished before this one had the lock.
+        guard try !disk.exists(path) else { throw DiskError(.exists, operation: "open", path: path) }
         try file.allocate(byteCount: settings.segmentByteCount)
         try file.write(head, at: 0)
         try file.sync()

@@ -19,7 +19,7 @@ extension BoltFile {
 
     /// Opens and locks an existing file for reading. Changes nothing on the disk. Commits fail.
     package static func openReadOnly(disk: any Disk, path: String) throws(BoltError) -> BoltFile {
-        let file = try onDisk { () throws(DiskError) in try locked(disk.open(path, .readOnly)) }
+        let file = try onDisk { () throws(DiskError) in try locked(disk.open(path, .readOnly), .sharedFlock) }
         return try openOrClose(file, disk: disk, path: path, settings: BoltSettings(keepsChecksums: false))
     }
 
@@ -88,13 +88,11 @@ extension BoltFile {
         disk: any Disk, path: String, settings: BoltSettings
     ) throws(BoltError) -> any DiskFile {
         try onDisk { () throws(DiskError) in
-            if try disk.exists(path) {
-                let file = try locked(disk.open(path, .readWrite))
-                if try file.byteCount() > 0 { return file }
-                file.close()
-            }
+            let existing = try disk.exists(path) ? try locked(disk.open(path, .readWrite), .flock) : nil
+            if let existing, try existing.byteCount() > 0 { return existing }
+            defer { existing?.close() }
             do throws(DiskError) {
-                return try createLocked(disk: disk, path: path, settings: settings)
+                return try createLocked(disk: disk, path: path, replacesFile: existing != nil, settings: settings)
             } catch {
                 throw error.naming(path)
             }
@@ -102,9 +100,9 @@ extension BoltFile {
     }
 
     /// Locks an open file. Closes it after an error.
-    private static func locked(_ file: any DiskFile) throws(DiskError) -> any DiskFile {
+    private static func locked(_ file: any DiskFile, _ kind: DiskLock) throws(DiskError) -> any DiskFile {
         do throws(DiskError) {
-            try file.lock(.flock)
+            try file.lock(kind)
             return file
         } catch {
             file.close()
@@ -114,14 +112,18 @@ extension BoltFile {
 
     /// Creates a file under a temporary name and renames it once it is complete, so that a crash leaves no partial
     /// file.
+    ///
+    /// - Parameter replacesFile: True if the caller has locked an empty file at the path.
     private static func createLocked(
-        disk: any Disk, path: String, settings: BoltSettings
+        disk: any Disk, path: String, replacesFile: Bool, settings: BoltSettings
     ) throws(DiskError) -> any DiskFile {
         let temporary = path + ".tmp"
-        let file = try disk.open(temporary, .create)
+        let file = try disk.createLocked(temporary, .flock)
         do throws(DiskError) {
-            try file.lock(.flock)
-            try file.truncate(byteCount: 0)
+            // Another process may have finished before this one had the lock.
+            if !replacesFile, try disk.exists(path) {
+                throw DiskError(.locked, operation: "open", path: path)
+            }
             try file.write(newFile(pageSizeByteCount: settings.pageSizeByteCount), at: 0)
             try file.sync()
             try disk.rename(temporary, to: path)

@@ -109,7 +109,7 @@ package final class BoltInspection {
     /// A mapped page that the disk cannot read would terminate the process, so such a page is detected here.
     private static func readThrough(_ file: any DiskFile) throws(BoltError) -> Int {
         try onDisk { () throws(DiskError) in
-            try file.lock(.flock)
+            try file.lock(.sharedFlock)
             var offset = 0
             while true {
                 let chunk = try file.read(at: offset, count: chunkByteCount)
