@@ -60,7 +60,8 @@ package struct BackupRestore {
         }
         series = all[position]
         problem = series.problem ?? all.dropFirst(position + 1).prefix { $0.manifests.isEmpty }.first?.problem
-        let highest = min(MVCCStore.greatestRevision, all.reduce(0) { max($0, $1.manifests.last?.revision ?? 0) })
+        let highest = min(
+            MVCCStore.greatestRevision, all.reduce(0) { max($0, $1.manifests.last?.revision ?? 0) })
         newRevision = (highest / Self.revisionStep + 2) * Self.revisionStep
     }
 
@@ -110,10 +111,7 @@ package struct BackupRestore {
     }
 
     private func update(_ store: Store, _ result: inout Result) throws {
-        // The flags of the original member are unknown. These values reject nothing that it has applied.
-        var settings = ApplySettings()
-        (settings.minLeaseTTLSeconds, settings.maxLearnerCount, settings.ignoresV2Data) = (1, .max, true)
-        let applier = try Applier.open(store: store, mvcc: MVCCStore(store: store), settings: settings)
+        let applier = try Applier.open(store: store, mvcc: MVCCStore(store: store), settings: .permissive)
         if try !replay(applier, &result) {
             if let problem { throw problem }
             if case .revision(let revision) = target {

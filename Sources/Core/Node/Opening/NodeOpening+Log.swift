@@ -109,12 +109,21 @@ package enum LogMismatch: Equatable, CustomStringConvertible {
 /// Creates the log, or opens the existing one.
 extension NodeOpening {
     func openLog(beside cluster: Cluster) throws(NodeError) -> OpenLog {
+        let defaultDirectory = NodeSettings(dataDirectory: settings.dataDirectory).logDirectory
+        let hasOtherLog: Bool
         do throws(WALError) {
             if try WALReader.exists(disk: disk, directory: settings.logDirectory) {
                 return try continueLog(beside: cluster)
             }
+            hasOtherLog = try WALReader.exists(disk: disk, directory: defaultDirectory)
         } catch {
             throw .log(error)
+        }
+        // After a repair, all data can be in that log. A member that joins receives the data from its leader.
+        if hasOtherLog, case .newCluster = settings.clusterStart {
+            throw .inconsistent(
+                "there is no WAL in \(settings.logDirectory), but one in \(defaultDirectory); "
+                    + "move its files, or start without --wal-dir")
         }
         guard store.appliedIndex == .zero else {
             throw .inconsistent("there is a backend file, but no WAL in \(settings.logDirectory)")

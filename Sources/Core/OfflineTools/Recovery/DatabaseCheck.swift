@@ -19,6 +19,8 @@ struct DatabaseCheck {
     /// The members; nil if they cannot be read.
     private(set) var cluster: Cluster?
     private(set) var leases: Lessor?
+    /// False also if the record cannot be read.
+    private(set) var isAuthenticationEnabled = false
 
     init(_ bolt: BoltInspection, file: String) {
         self.bolt = bolt
@@ -92,7 +94,8 @@ struct DatabaseCheck {
             self.store = store
             cluster = read("members", from: store) { (store) throws(StoreError) in try Cluster(store: store) }
             leases = read("leases", from: store) { (store) throws(StoreError) in try Lessor(store: store) }
-            _ = read("users and roles", from: store) { (store) throws(StoreError) in try AuthStore(store: store) }
+            let auth = read("users and roles", from: store) { store throws(StoreError) in try AuthStore(store: store) }
+            isAuthenticationEnabled = auth?.isEnabled ?? false
             _ = read("alarms", from: store) { (store) throws(StoreError) in try AlarmStore(store: store) }
         } catch {
             findings.append(

@@ -186,7 +186,7 @@ package final class DirectoryCheck {
 /// The files of a member in its data directory.
 package struct MemberFiles: Sendable {
     package let dataDirectory: String
-    private let walDirectory: String?
+    let walDirectory: String?
 
     /// - Parameters:
     ///   - dataDirectory: `--data-dir`, absolute.

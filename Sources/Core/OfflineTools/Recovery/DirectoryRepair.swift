@@ -10,7 +10,7 @@ internal import Store
 /// Writes the recoverable data of a checked directory to a new data directory. The old one is not changed.
 ///
 /// ```
-/// the database has errors, and the log contains all entries    log only: the next start builds the database
+/// the database has errors, and the log contains all its data   log only: the next start builds the database
 /// the older state of the database has no errors                that state, and the log after it
 /// otherwise                                                    the readable records, and the log after them
 /// the log has errors before the last entry in the database     a log that begins with a snapshot at that entry
@@ -51,12 +51,13 @@ package struct DirectoryRepair {
         defer { result.close() }
         // An empty database does not show whether there are other members.
         if !check.isSound, result.database?.cluster?.members.count != 1 { result.add(Self.quorumWarning) }
+        if check.files.walDirectory != nil { result.add(Self.walDirectoryWarning) }
         return result.report
     }
 
     private func writeMember() throws(RecoveryError) {
         let isDamaged = check.database?.hasErrors ?? true
-        if isDamaged, LogCheck.containsAllData(disk: disk, path: check.files.logDirectory) {
+        if isDamaged, try logReplacesDatabase() {
             do throws(StoreError) {
                 try Store.open(disk: disk, path: target.databasePath).close()
             } catch {
@@ -71,6 +72,34 @@ package struct DirectoryRepair {
             throw .nothingToRecover("there is no usable database, and the log does not contain all entries")
         }
     }
+
+    /// Returns whether a start would build all data of the database from the log.
+    private func logReplacesDatabase() throws(RecoveryError) -> Bool {
+        guard LogCheck.containsAllData(disk: disk, path: check.files.logDirectory) else { return false }
+        guard let database = check.database else { return true }
+        // This store is not kept, because the effects of some entries depend on the member's flags.
+        let directory = "\(target.snapDirectory)/replay"
+        try onDisk { () throws(DiskError) in try disk.makeDirectory(directory) }
+        let entries: [RaftEntry]
+        let store: Store
+        do {
+            entries = try WALReader.readReadable(
+                disk: disk, directory: check.files.logDirectory, from: nil, retention: .complete
+            ).contents.entries
+            store = try Store.open(disk: disk, path: "\(directory)/db")
+        } catch {
+            throw .failed("\(error)")
+        }
+        defer {
+            store.close()
+            try? disk.removeTree(directory)
+        }
+        return try LogReplay(entries, to: store).explains(database)
+    }
+
+    private static let walDirectoryWarning = Finding(
+        .warning, "member/wal", "the repaired log is in the data directory",
+        recovery: "start without --wal-dir, or move the log's files to an empty directory and pass that")
 
     /// Raft relies on the entries and votes that a member has acknowledged. With fewer of them, it could elect a leader
     /// that lacks committed entries.
@@ -213,6 +242,14 @@ package struct DirectoryRepair {
             var state = old?.hardState ?? HardState()
             let lastTerm = entries.last?.term ?? record.term
             if state.term < lastTerm { (state.term, state.vote) = (lastTerm, 0) }
+            // A new commit index alone is not synced. Without it, `--force-new-cluster` would drop applied entries.
+            if let store = check.database?.store,
+                entries.contains(where: {
+                    LogIndex($0.index) == store.appliedIndex && Term($0.term) == store.appliedTerm
+                })
+            {
+                state.commit = max(state.commit, store.appliedIndex.rawValue)
+            }
             state.commit = min(max(state.commit, record.index), entries.last?.index ?? record.index)
             let writer = try WALWriter.create(disk: disk, directory: target.logDirectory, metadata: metadata)
             defer { writer.close() }

@@ -1,0 +1,62 @@
+internal import Apply
+internal import Auth
+internal import Environment
+internal import EtcdMessages
+internal import MVCC
+internal import Primitives
+internal import RaftStorage
+internal import Store
+
+/// The result of applying a whole log to an empty store.
+///
+/// A log can begin with the first entry of its cluster and still lack data: etcd creates one beside a restored
+/// database that has no log (etcd issue 9109). Only a comparison with the database shows this.
+struct LogReplay {
+    private static let commitByteCount = 16 << 20
+
+    private let applier: Applier
+    private var hasEnabledAuthentication = false
+
+    /// Applies the entries. Compactions remove no records.
+    init(_ entries: [RaftEntry], to store: Store) throws(RecoveryError) {
+        assertAlways(store.appliedIndex == .zero, "the store is empty")
+        do {
+            applier = try Applier.open(store: store, mvcc: MVCCStore(store: store), settings: .permissive)
+            for entry in entries {
+                _ = try applier.apply(entry) { _ in .unwanted }
+                if applier.auth.isEnabled { hasEnabledAuthentication = true }
+                if store.pendingByteCount > Self.commitByteCount { try store.commitChanges() }
+            }
+        } catch {
+            throw .failed("\(error)")
+        }
+    }
+
+    /// Returns whether a damaged database has resulted from the log alone.
+    ///
+    /// Damage changes few of its readable records. Keys from before the log shift the revisions of all records.
+    func explains(_ database: DatabaseCheck) -> Bool {
+        if database.isAuthenticationEnabled, !hasEnabledAuthentication { return false }
+        var equalCount = 0
+        var otherCount = 0
+        _ = database.bolt.survey { bucket, key, value in
+            guard bucket == Bucket.key.name, KeyHistoryCheck.isReadable(key: key, value: value) else { return }
+            let replayed = try? applier.store.value(.key, key: Bytes(copying: key))
+            if replayed == Bytes(copying: value) { equalCount += 1 } else { otherCount += 1 }
+        }
+        // The damaged record can be the only one.
+        let hasRecords = applier.mvcc.currentRevision > 1
+        return otherCount <= max(equalCount, hasRecords ? 1 : 0)
+    }
+}
+
+extension ApplySettings {
+    /// Settings for the entries of a member whose flags are unknown. They reject nothing that it has applied.
+    static var permissive: ApplySettings {
+        var settings = ApplySettings()
+        settings.minLeaseTTLSeconds = 1
+        settings.maxLearnerCount = .max
+        settings.ignoresV2Data = true
+        return settings
+    }
+}
