@@ -180,6 +180,20 @@ import Testing
         return settings
     }
 
+    @Test func theGreatestRestoredRevisionLeavesRoomForWrites() throws {
+        let disk = try SampleSnapshot.disk()
+        var restore = restore(named: "a")
+        restore.members = [Self.members[0]]
+        restore.revisionIncrease = UInt64(MVCCStore.greatestRestoredRevision - SampleSnapshot.revision)
+        try restore.run(on: disk)
+        let member = try SampleMember(disk: disk)
+        try member.put("key", [1])
+        try member.wait(milliseconds: 100)
+        #expect(
+            try SampleMember(disk: SampleMember.stoppedDisk(disk)).state().revision > MVCCStore.greatestRestoredRevision
+        )
+    }
+
     @Test func aSeparateLogIsCreatedDespiteCrashes() throws {
         let bootstrap = ClusterBootstrap(members: Array(Self.members.prefix(2)), clusterToken: "other")
         var entropy = SeededEntropy(seed: 1)

@@ -3,7 +3,7 @@ internal import Primitives
 /// The revision, kind and size of a change. It takes only 16 bytes, because the index has one for each record.
 struct KeyChange: Equatable, Sendable {
     /// Maximum main revision accepted from a file: far above any real revision, and far from an overflow.
-    static let greatestMain: Int64 = 1 << 62
+    static let greatestMain: Int64 = 3 << 61
     /// Maximum sub revision that fits beside the size and the flags.
     static let greatestSub: Int64 = 1 << 32 - 1
     private static let greatestByteCount = 1 << 30 - 1

@@ -50,8 +50,9 @@ package final class MVCCStore: RangeSource {
         store.replace(old.store)
     }
 
-    /// The greatest main revision that a store can contain.
-    package static var greatestRevision: Int64 { KeyChange.greatestMain }
+    /// The greatest main revision at which a restored store may start. No cluster has enough writes to reach
+    /// `KeyChange.greatestMain` from there.
+    package static let greatestRestoredRevision: Int64 = 1 << 62
 
     /// Number of live keys.
     package var keyCount: Int { index.liveCount }

@@ -61,7 +61,7 @@ package struct BackupRestore {
         series = all[position]
         problem = series.problem ?? all.dropFirst(position + 1).prefix { $0.manifests.isEmpty }.first?.problem
         let highest = min(
-            MVCCStore.greatestRevision, all.reduce(0) { max($0, $1.manifests.last?.revision ?? 0) })
+            MVCCStore.greatestRestoredRevision, all.reduce(0) { max($0, $1.manifests.last?.revision ?? 0) })
         newRevision = (highest / Self.revisionStep + 2) * Self.revisionStep
     }
 

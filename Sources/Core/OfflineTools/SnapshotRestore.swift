@@ -210,7 +210,7 @@ package struct SnapshotRestore {
     /// start. Returns the new revision.
     private func increaseRevision(_ store: Store, by revisionIncrease: UInt64) throws(OfflineError) -> Int64 {
         let latest = try reporting { () throws(MVCCError) in try MVCCStore(store: store).currentRevision }
-        guard revisionIncrease <= UInt64(clamping: MVCCStore.greatestRevision - latest) else {
+        guard revisionIncrease <= UInt64(clamping: MVCCStore.greatestRestoredRevision - latest) else {
             throw OfflineError("revision \(latest) cannot be increased by \(revisionIncrease)")
         }
         let revision = latest + Int64(revisionIncrease)
