@@ -192,6 +192,20 @@ import Testing
         #expect(contents.hardState == hardState(term: 7, vote: 0, commit: 1))
     }
 
+    @Test func recordsInTheDataOfATornEntryProveNoSync() throws {
+        var inner = FrameEncoder(continuing: CRC32C())
+        for _ in 0..<2 { inner.append(.snapshot, WALSnapshot()) }
+        // One of the copies is aligned like a frame.
+        let data = (0..<8).flatMap { _ in inner.bytes + [1] } + Bytes(repeating: 1, count: 4096)
+        let disk = makeDisk()
+        let writer = try makeLog(disk, segmentByteCount: 16 << 10)
+        try writer.append(state: hardState(term: 1, commit: 0), entries: [entry(1, term: 1, data)])
+        try writer.sync()
+        disk.replace(with: Bytes(repeating: 0, count: 512), at: 2048, of: writer.tail.file.path)
+        writer.close()
+        #expect(try WALReader.readToAppend(disk: disk, directory: writer.directory).truncation != nil)
+    }
+
     /// The sector contains the length field of the second entry, or a part of its data.
     @Test(arguments: [(0, 1), (4096, 1), (4096, 0)] as [(Int, UInt8)])
     func aLostSectorBeforeLargeSyncedEntriesIsNoTornWrite(distance: Int, filler: UInt8) throws {

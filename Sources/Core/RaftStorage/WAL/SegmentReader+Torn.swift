@@ -89,7 +89,7 @@ extension SegmentReader {
     }
 
     /// Returns the length of the frame at a position; nil unless it is within the file, and begins like a record.
-    private mutating func plausibleFrame(at position: Int) throws(WALError) -> FrameLength? {
+    mutating func plausibleFrame(at position: Int) throws(WALError) -> FrameLength? {
         let start = position + FrameLength.byteCount
         guard start <= fileByteCount, let length = FrameLength(encoded: try word(at: position)),
             length.paddedByteCount <= fileByteCount - start,

@@ -123,7 +123,9 @@ struct SegmentReader {
     /// Classifies an unreadable frame: returns `torn`, or throws an error if the segment is corrupt.
     private mutating func broken(_ length: FrameLength?, _ problem: String) throws(WALError) -> Item {
         guard isLast, try isTorn(length) else { throw corrupt(problem) }
-        if try hasSyncedRecords(from: offset + FrameLength.byteCount) {
+        // A client's value can contain records, so the search skips a frame whose length is confirmed.
+        let skippedByteCount = try plausibleFrame(at: offset)?.paddedByteCount ?? 0
+        if try hasSyncedRecords(from: offset + FrameLength.byteCount + skippedByteCount) {
             throw corrupt("\(problem), followed by later records")
         }
         return .torn
