@@ -43,6 +43,7 @@ struct OpenLog {
 package enum LogMismatch: Equatable, CustomStringConvertible {
     case startsLater(applied: LogIndex, snapshot: LogIndex)
     case restoredDataMissing
+    case noMemberID
     /// The database knows none of the log's members.
     case otherCluster
     case endsEarlier(last: LogIndex, applied: LogIndex, committed: LogIndex)
@@ -58,6 +59,7 @@ package enum LogMismatch: Equatable, CustomStringConvertible {
     package static func all(in log: WALContents, store: Store, cluster: Cluster?) -> [LogMismatch] {
         let (applied, term) = (store.appliedIndex, store.appliedTerm)
         let (start, committed, last) = (LogIndex(log.start.index), LogIndex(log.hardState.commit), log.lastIndex)
+        guard log.metadata.nodeID != 0 else { return [.noMemberID] }
         var found: [LogMismatch] = []
         // A restore by etcd 3.4 keeps the old members until the first start, and etcd 3.5 does not update them.
         let isUnused = applied == start && last == start
@@ -85,7 +87,7 @@ package enum LogMismatch: Equatable, CustomStringConvertible {
             let id = MemberID(number)
             return cluster.member(id) != nil || cluster.isRemoved(id) || cluster.confState.hasMember(id)
         }
-        guard log.metadata.nodeID != 0, !isKnown(log.metadata.nodeID) else { return false }
+        guard !isKnown(log.metadata.nodeID) else { return false }
         // A member that is joining may not have applied its own addition yet.
         let others = (log.start.confState?.voters ?? []) + log.entries.compactMap { ConfChange($0)?.nodeID }
         return !others.contains(where: isKnown)
@@ -96,6 +98,7 @@ package enum LogMismatch: Equatable, CustomStringConvertible {
         case .startsLater(let applied, let snapshot):
             "the database contains the entries up to \(applied), but the log starts after its snapshot at \(snapshot)"
         case .restoredDataMissing: "the database is empty, but a snapshot was restored into it; restore it again"
+        case .noMemberID: "the log has no member ID"
         case .otherCluster: "the database and the log belong to different clusters; use 'snapshot restore' for a backup"
         case .endsEarlier(let last, let applied, let committed):
             "the log ends at entry \(last), but \(applied) entries are applied and \(committed) are committed"

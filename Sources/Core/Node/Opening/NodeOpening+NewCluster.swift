@@ -24,7 +24,7 @@ extension NodeOpening {
         let first = log.lastIndex + 1
         // Use a later term than the dropped entries: a log must not contain two different entries with the same index
         // and term.
-        let term = log.hardState.term + 1
+        let term = max(log.hardState.term, log.snapshot.term) + 1
         let entries = cluster.changesToBeAlone(own, peerURLs: settings.peerURLs.map { Bytes(text: $0) })
             .enumerated().map { position, change in
                 var entry = RaftEntry()

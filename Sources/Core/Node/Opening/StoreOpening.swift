@@ -108,6 +108,8 @@ struct InterruptedInstallation {
             try onSnapshots { () throws(SnapshotError) in try directory.removeLeftovers() }
             let received = try onSnapshots { () throws(SnapshotError) in try directory.databases() }
             if received.isEmpty { return (store, nil) }
+            // This start fails. The log may return, and need one of the files.
+            if store.appliedIndex > .zero, try !Node.hasLog(disk: disk, settings: settings) { return (store, nil) }
             var note: String?
             if let record = try newestRecord(), record.index > store.appliedIndex.rawValue,
                 received.contains(LogIndex(record.index))

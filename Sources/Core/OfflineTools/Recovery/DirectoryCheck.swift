@@ -131,7 +131,7 @@ package final class DirectoryCheck {
             let file =
                 switch mismatch {
                 case .startsLater, .restoredDataMissing, .otherCluster: files.shown(files.databasePath)
-                case .endsEarlier, .outdatedEntry, .interruptedForce: directory
+                case .noMemberID, .endsEarlier, .outdatedEntry, .interruptedForce: directory
                 }
             let recovery =
                 [.restoredDataMissing, .otherCluster].contains(mismatch) ? "nothing" : "the state of the database"

@@ -1,0 +1,47 @@
+import Environment
+import EtcdMessages
+import Node
+import OfflineTools
+import Primitives
+import RaftStorage
+import SimulatedPlatform
+import Testing
+
+/// Starts with a log that is missing, or that no member writes.
+@Suite struct UnusualLogTests {
+    /// The disk with the log is not mounted yet.
+    @Test func aStartWithoutTheLogKeepsAReceivedDatabase() throws {
+        let disk = try RestoredDirectory().disk
+        let received = "/data/member/snap/\(SnapshotName.database(index: LogIndex(9)))"
+        disk.place([1], at: received)
+        try disk.removeTree(RestoredDirectory.logDirectory)
+        #expect(throws: NodeError.self) { _ = try SampleMember(disk: disk) }
+        #expect(try disk.exists(received))
+    }
+
+    @Test func aLogWithoutAMemberIDIsRejected() throws {
+        let disk = SimulatedDisk()
+        try WALWriter.create(disk: disk, directory: RestoredDirectory.logDirectory, metadata: WALMetadata()).close()
+        let error = #expect(throws: NodeError.self) { _ = try SampleMember(disk: disk) }
+        #expect(error?.description.hasSuffix("the log has no member ID") == true)
+        #expect(try DirectoryCheckTests.check(disk).text.contains("the log has no member ID"))
+    }
+
+    @Test func forcedChangesFollowTheTermOfTheSnapshot() throws {
+        let disk = try SampleSnapshot.disk()
+        let members = ["default", "other"].map { InitialMember(name: $0, peerURLs: ["http://\($0):2380"]) }
+        try SnapshotRestore(snapshotPath: SampleSnapshot.path, dataDirectory: "/data", members: members).run(on: disk)
+        let directory = RestoredDirectory.logDirectory
+        var record = try #require(try WALReader.validSnapshots(disk: disk, directory: directory).last)
+        let old = try WALReader.read(disk: disk, directory: directory, from: record)
+        try disk.removeTree(directory)
+        let writer = try WALWriter.create(disk: disk, directory: directory, metadata: old.metadata)
+        try writer.append(state: old.hardState, entries: [])
+        record.term = 9
+        try writer.saveSnapshot(record)
+        writer.close()
+        var settings = SampleMember.settings
+        settings.forcesNewCluster = true
+        #expect(try SampleMember(disk: disk, settings: settings).state().members.count == 1)
+    }
+}
