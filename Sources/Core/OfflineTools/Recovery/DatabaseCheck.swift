@@ -13,6 +13,7 @@ struct DatabaseCheck {
     /// Path of the file for findings.
     let file: String
     private(set) var findings: [Finding] = []
+    private var damagedPages: [BoltProblem] = []
     private(set) var keys: KeyHistoryCheck
     /// The contents; nil if the indexes in the `meta` bucket cannot be read.
     private(set) var store: Store?
@@ -27,8 +28,8 @@ struct DatabaseCheck {
         self.file = file
         keys = KeyHistoryCheck(compactedRevision: Self.compactedRevision(bolt))
         checkHead()
-        let problems = surveyKeys()
-        for problem in problems { findings.append(Finding(problem, file: file)) }
+        damagedPages = surveyKeys()
+        for problem in damagedPages { findings.append(Finding(problem, file: file)) }
         readRecords()
         while keys.finishPass(leaseExists: { [leases] in leases?.exists(LeaseID($0)) ?? true }) { _ = surveyKeys() }
         reportKeys()
@@ -36,6 +37,18 @@ struct DatabaseCheck {
 
     /// Whether the file has an error, so that some of its data may be lost.
     var hasErrors: Bool { findings.contains { $0.severity == .error } }
+
+    /// Whether the list of buckets, which also contains the small ones, or the bucket `auth` has a damaged page.
+    var mayLackBuckets: Bool { damagedPages.contains { $0.bucket == nil || $0.bucket == Bucket.auth.name } }
+
+    /// Returns whether a record of the bucket `key` may have been read from a page with a wrong checksum.
+    func isDoubtful(_ key: Bytes) -> Bool {
+        damagedPages.contains { page in
+            guard page.isReadable, page.bucket == Bucket.key.name else { return false }
+            return !key.lexicographicallyPrecedes(page.firstKey ?? [])
+                && page.endKey.map { key.lexicographicallyPrecedes($0) } ?? true
+        }
+    }
 
     private mutating func surveyKeys() -> [BoltProblem] {
         let name = Bucket.key.name

@@ -10,8 +10,8 @@ internal import Store
 /// Writes the recoverable data of a checked directory to a new data directory. The old one is not changed.
 ///
 /// ```
-/// the database has errors, and the log contains all its data   log only: the next start builds the database
-/// the older state of the database has no errors                that state, and the log after it
+/// the database has errors, but its older state has none        that state, and the log after it
+/// both have errors, and the log contains all their data        log only: the next start builds the database
 /// otherwise                                                    the readable records, and the log after them
 /// the log has errors before the last entry in the database     a log that begins with a snapshot at that entry
 /// ```
@@ -39,9 +39,10 @@ package struct DirectoryRepair {
     package func run() throws(RecoveryError) -> CheckReport {
         let lock = try onDisk { () throws(DiskError) in try staging.lock(disk) }
         defer { lock.close() }
+        let source: DatabaseCheck?
         do throws(RecoveryError) {
             try onDisk { () throws(DiskError) in try DataDirectory.make(target.snapDirectory, disk) }
-            try writeMember()
+            source = try writeMember()
             try onDisk { () throws(DiskError) in try staging.finish(releasing: lock, disk) }
         } catch {
             staging.abandon(disk)
@@ -51,32 +52,42 @@ package struct DirectoryRepair {
         defer { result.close() }
         // An empty database does not show whether there are other members.
         if !check.isSound, result.database?.cluster?.members.count != 1 { result.add(Self.quorumWarning) }
+        if source?.mayLackBuckets == true { result.add(Self.bucketsError) }
         if check.files.walDirectory != nil { result.add(Self.walDirectoryWarning) }
         return result.report
     }
 
-    private func writeMember() throws(RecoveryError) {
-        let isDamaged = check.database?.hasErrors ?? true
-        if isDamaged, try logReplacesDatabase() {
-            do throws(StoreError) {
-                try Store.open(disk: disk, path: target.databasePath).close()
-            } catch {
-                throw .failed("\(error)")
+    /// Returns the state of the database that was copied; nil if the log replaces it.
+    private func writeMember() throws(RecoveryError) -> DatabaseCheck? {
+        if check.database?.hasErrors ?? true {
+            let older = check.database.flatMap { current in
+                (try? current.bolt.previous()).map { DatabaseCheck($0, file: current.file) }
             }
-            try writeLog(from: WALSnapshot(), nil)
-        } else if isDamaged, let older = olderDatabase() {
-            try write(older)
-        } else if let database = check.database {
-            try write(database)
-        } else {
+            if let older, !older.hasErrors, let log = completeLog(after: older) {
+                try write(older, log)
+                return older
+            }
+            if try logReplaces([check.database, older].compactMap(\.self)) {
+                do throws(StoreError) {
+                    try Store.open(disk: disk, path: target.databasePath).close()
+                } catch {
+                    throw .failed("\(error)")
+                }
+                try writeLog(from: WALSnapshot(), nil, check.log)
+                return nil
+            }
+        }
+        guard let database = check.database else {
             throw .nothingToRecover("there is no usable database, and the log does not contain all entries")
         }
+        try write(database, check.log)
+        return database
     }
 
-    /// Returns whether a start would build all data of the database from the log.
-    private func logReplacesDatabase() throws(RecoveryError) -> Bool {
+    /// Returns whether a start would build all data in these states of the database from the log.
+    private func logReplaces(_ states: [DatabaseCheck]) throws(RecoveryError) -> Bool {
         guard LogCheck.containsAllData(disk: disk, path: check.files.logDirectory) else { return false }
-        guard let database = check.database else { return true }
+        if states.isEmpty { return true }
         // This store is not kept, because the effects of some entries depend on the member's flags.
         let directory = "\(target.snapDirectory)/replay"
         try onDisk { () throws(DiskError) in try disk.makeDirectory(directory) }
@@ -94,8 +105,13 @@ package struct DirectoryRepair {
             store.close()
             try? disk.removeTree(directory)
         }
-        return try LogReplay(entries, to: store).explains(database)
+        return states.allSatisfy(try LogReplay(entries, to: store).explains)
     }
+
+    /// The new directory cannot show this loss itself.
+    private static let bucketsError = Finding(
+        .error, "member/snap/db", "whole buckets may be lost, and authentication may be disabled",
+        recovery: "start the member without access for clients, and verify its keys, its users and 'auth status'")
 
     private static let walDirectoryWarning = Finding(
         .warning, "member/wal", "the repaired log is in the data directory",
@@ -108,16 +124,11 @@ package struct DirectoryRepair {
         recovery: "if they still have a quorum, remove this member and add it again instead; otherwise start it with "
             + "--force-new-cluster, unless it is the only member")
 
-    /// Returns the state of the database before its last transaction, if it has no errors and the log contains the
-    /// entries after it.
-    private func olderDatabase() -> DatabaseCheck? {
-        guard let current = check.database, let log = check.log, log.isComplete, let bolt = try? current.bolt.previous()
-        else { return nil }
-        let older = DatabaseCheck(bolt, file: current.file)
-        guard !older.hasErrors, let index = older.store?.appliedIndex, index.rawValue >= log.start.index else {
-            return nil
-        }
-        return older
+    /// Returns the log as a start with an older state of the database would read it; nil if it lacks later entries.
+    private func completeLog(after older: DatabaseCheck) -> LogCheck? {
+        guard let index = older.store?.appliedIndex, let directory = check.log?.directory else { return nil }
+        let log = LogCheck(disk: disk, path: check.files.logDirectory, directory: directory, appliedIndex: index)
+        return log.isComplete && index.rawValue >= log.start.index ? log : nil
     }
 
     private func onDisk<Result>(_ body: () throws(DiskError) -> Result) throws(RecoveryError) -> Result {
@@ -130,16 +141,16 @@ package struct DirectoryRepair {
 
     // MARK: Database
 
-    private func write(_ database: DatabaseCheck) throws(RecoveryError) {
+    private func write(_ database: DatabaseCheck, _ log: LogCheck?) throws(RecoveryError) {
         guard let store = database.store, store.appliedIndex.rawValue <= WALContents.greatestNumber else {
             throw .nothingToRecover("the position of the database in the log cannot be read")
         }
-        let mismatches = check.log?.mismatches(with: database) ?? []
+        let mismatches = log?.mismatches(with: database) ?? []
         guard !mismatches.contains(.restoredDataMissing) else {
             throw .nothingToRecover("the database is empty; restore its snapshot again")
         }
         guard !mismatches.contains(.otherCluster) else { throw .nothingToRecover("\(LogMismatch.otherCluster)") }
-        let hasRequests = check.log?.contents?.entries.contains { $0.type == .normal } ?? false
+        let hasRequests = log?.contents?.entries.contains { $0.type == .normal } ?? false
         guard store.appliedIndex > .zero || hasRequests || check.isSound else {
             throw .nothingToRecover("the database is empty, and the log has no readable requests")
         }
@@ -154,7 +165,7 @@ package struct DirectoryRepair {
         } catch {
             throw .failed("\(error)")
         }
-        try writeLog(behind: contents, mismatches.contains(.outdatedEntry(contents.index)) ? nil : check.log)
+        try writeLog(behind: contents, mismatches.contains(.outdatedEntry(contents.index)) ? nil : log)
     }
 
     /// Copies the readable records of all buckets.
@@ -204,8 +215,9 @@ package struct DirectoryRepair {
     ///   - contents: The position and the members in the database.
     ///   - log: The old log; nil if its entries must not be used.
     private func writeLog(behind contents: SnapshotContents, _ log: LogCheck?) throws(RecoveryError) {
-        if let log, log.term(at: contents.index) != nil, log.start.index == 0 || check.snapshots?.current != nil {
-            return try writeLog(from: log.start, check.snapshots?.current)
+        let snapshot = check.snapshots?.current
+        if let log, log.term(at: contents.index) != nil, [0, snapshot?.metadata.index].contains(log.start.index) {
+            return try writeLog(from: log.start, snapshot, log)
         }
         var contents = contents
         contents.term = log?.term(at: contents.index) ?? contents.term
@@ -215,12 +227,12 @@ package struct DirectoryRepair {
         guard contents.index > .zero, contents.term > .zero, !contents.confState.voters.isEmpty else {
             throw .nothingToRecover("the log is damaged, and the database contains no term or no members")
         }
-        try writeLog(from: contents.record, contents.raftSnapshot, keepsEntries: log != nil)
+        try writeLog(from: contents.record, contents.raftSnapshot, log)
     }
 
     /// Writes a log that begins with a snapshot and continues with the readable entries after it.
     private func writeLog(
-        from record: WALSnapshot, _ snapshot: RaftSnapshot?, keepsEntries: Bool = true
+        from record: WALSnapshot, _ snapshot: RaftSnapshot?, _ log: LogCheck?
     ) throws(RecoveryError) {
         do {
             let directory = check.files.logDirectory
@@ -230,11 +242,11 @@ package struct DirectoryRepair {
                         + "'snapshot restore --skip-hash-check'")
             }
             // A start reads the log from the same position, unless the log is to replace the database.
-            let start = record.index == 0 ? record : check.log?.start
+            let start = record.index == 0 ? record : (log ?? check.log)?.start
             let old = try? WALReader.readReadable(disk: disk, directory: directory, from: start, retention: .complete)
                 .contents
             var entries = (old?.entries ?? [])[...].drop { $0.index <= record.index }
-            if !keepsEntries || entries.first?.index != record.index + 1 { entries = [] }
+            if log == nil || entries.first?.index != record.index + 1 { entries = [] }
             // Forced changes that the database has begun to apply were complete once.
             if let forced = old?.interruptedForceIndex, forced > check.appliedIndex ?? .zero {
                 entries = entries.prefix { $0.index < forced.rawValue }
@@ -257,9 +269,13 @@ package struct DirectoryRepair {
                 try SnapshotDirectory(disk: disk, path: target.snapDirectory).save(snapshot)
                 try writer.saveSnapshot(record)
             }
-            while entries.count > Self.batchEntryCount {
-                try writer.append(state: nil, entries: Array(entries.prefix(Self.batchEntryCount)))
-                entries = entries.dropFirst(Self.batchEntryCount)
+            // The last batches have one entry each, because a reader takes damage in them for a torn write.
+            while entries.count > 1 {
+                let batch = Array(entries.prefix(min(Self.batchEntryCount, max(1, entries.count - 3))))
+                var earlier = state
+                earlier.commit = min(state.commit, batch[batch.count - 1].index)
+                try writer.append(state: earlier, entries: batch)
+                entries = entries.dropFirst(batch.count)
             }
             try writer.append(state: state, entries: Array(entries))
             try writer.sync()

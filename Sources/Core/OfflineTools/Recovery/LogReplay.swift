@@ -10,7 +10,8 @@ internal import Store
 /// The result of applying a whole log to an empty store.
 ///
 /// A log can begin with the first entry of its cluster and still lack data: etcd creates one beside a restored
-/// database that has no log (etcd issue 9109). Only a comparison with the database shows this.
+/// database that has no log (etcd issue 9109). An older version can also have executed an entry that is now
+/// rejected. Only a comparison with the database shows this.
 struct LogReplay {
     private static let commitByteCount = 16 << 20
 
@@ -34,19 +35,22 @@ struct LogReplay {
 
     /// Returns whether a damaged database has resulted from the log alone.
     ///
-    /// Damage changes few of its readable records. Keys from before the log shift the revisions of all records.
+    /// Damage changes few of its readable records. A change that the log lacks shifts the revisions of all later ones.
     func explains(_ database: DatabaseCheck) -> Bool {
         if database.isAuthenticationEnabled, !hasEnabledAuthentication { return false }
         var equalCount = 0
         var otherCount = 0
+        var unexplainedCount = 0
         _ = database.bolt.survey { bucket, key, value in
             guard bucket == Bucket.key.name, KeyHistoryCheck.isReadable(key: key, value: value) else { return }
             let replayed = try? applier.store.value(.key, key: Bytes(copying: key))
-            if replayed == Bytes(copying: value) { equalCount += 1 } else { otherCount += 1 }
+            if replayed == Bytes(copying: value) { return equalCount += 1 }
+            otherCount += 1
+            if !database.isDoubtful(Bytes(copying: key)) { unexplainedCount += 1 }
         }
-        // The damaged record can be the only one.
-        let hasRecords = applier.mvcc.currentRevision > 1
-        return otherCount <= max(equalCount, hasRecords ? 1 : 0)
+        // A damaged record can be the only one, and its page may have no checksum.
+        let toleratedCount = applier.mvcc.currentRevision > 1 ? 1 : 0
+        return unexplainedCount <= toleratedCount && otherCount <= max(equalCount, toleratedCount)
     }
 }
 
