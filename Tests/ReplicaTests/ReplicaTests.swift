@@ -211,6 +211,20 @@ import Testing
         #expect(store.committedIndex == store.appliedIndex)
     }
 
+    /// Otherwise only the database shows that `--force-new-cluster` must keep the last entries.
+    @Test func aShutdownWritesTheCommitIndexToTheLog() throws {
+        let environment = try TestEnvironment(NoCalls())
+        environment.settle()
+        func committedIndex() throws -> LogIndex {
+            let directory = environment.node.settings.logDirectory
+            return LogIndex(try WALReader.read(disk: environment.disk, directory: directory).hardState.commit)
+        }
+        #expect(try committedIndex() < environment.node.appliedIndex)
+        environment.handle(.shutdownRequested)
+        environment.handle(.clientsDrained)
+        #expect(try committedIndex() == environment.node.appliedIndex && environment.stops.count == 1)
+    }
+
     @Test(arguments: [(false, 5), (true, 10)] as [(Bool, UInt64)])
     func clientsAndTheDiskEachDelayAShutdownByFiveSeconds(isStoreHung: Bool, seconds: UInt64) throws {
         let environment = try TestEnvironment(NoCalls())

@@ -266,6 +266,12 @@ package final class Node {
         return nextDeadline <= state.now ? 0 : min(longest, nextDeadline - state.now)
     }
 
+    /// Writes the commit index to the log, which normally waits for the next entries. If the store is lost,
+    /// `--force-new-cluster` keeps only the entries up to that index.
+    package func syncCommitIndex() { state.log.syncCommitIndex() }
+
+    package var isSyncingCommitIndex: Bool { state.log.isSyncingCommitIndex }
+
     /// Closes the store's file. Changes that are not committed to it are in the log.
     package func close() {
         store.close()

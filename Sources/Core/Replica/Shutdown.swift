@@ -17,7 +17,7 @@ final class Shutdown {
         case transferring(deadline: UInt64)
         /// New calls are rejected, and endless streams are ended. Other calls in progress may finish.
         case draining(deadline: UInt64)
-        /// This number of freezes, the key index and the backups are written, so that the next start is fast.
+        /// This number of freezes, the commit index, the key index and the backups are written.
         case committing(freezeCount: Int, deadline: UInt64)
         case finished
     }
@@ -111,7 +111,7 @@ final class Shutdown {
     private func isWritten(freezeCount: Int) -> Bool {
         if Canary.shutdownSkipsCommit.isChosen { return true }
         return node.backend.isCommitted(freezeCount: freezeCount) && !node.indexCheckpoints.isWaiting
-            && node.backups?.isFinished != false
+            && node.backups?.isFinished != false && !node.isSyncingCommitIndex
     }
 
     private func drain(in environment: any ReplicaEnvironment) {
@@ -122,6 +122,7 @@ final class Shutdown {
     private func commit() {
         let deadline = Canary.shutdownWaitsForDisk.isChosen ? .max : node.now + Self.timeoutNanoseconds
         phase = .committing(freezeCount: node.backend.freeze(), deadline: deadline)
+        node.syncCommitIndex()
         node.indexCheckpoints.begin()
         node.backups?.finish()
     }

@@ -28,6 +28,10 @@ final class LogPipeline {
     private var installation: SnapshotInstallation?
     /// The mark of the next batch; nil if there is nothing to sync.
     private var mark: SyncMark?
+    /// The mark of the last added round; nil before the first.
+    private var lastMark: SyncMark?
+    /// The commit index at the last `syncCommitIndex`.
+    private var awaitedCommitIndex = LogIndex.zero
     private var held: [RaftMessage] = []
 
     /// The state in the last batch, or in the log when it was opened.
@@ -60,6 +64,7 @@ final class LogPipeline {
     /// - Returns: The `messagesAfterSync` that may be sent at once: all of them if everything is synced, otherwise
     ///   none.
     func add(_ round: RaftEffects, _ installation: SnapshotInstallation?) -> [RaftMessage] {
+        lastMark = round.mark
         if let hardState = round.hardState { self.hardState = hardState }
         if let installation {
             // The snapshot replaces all entries collected before.
@@ -83,11 +88,12 @@ final class LogPipeline {
     }
 
     /// Makes a new commit index start a batch.
-    ///
-    /// - Parameter mark: The mark of the last added round.
-    func syncCommitIndex(_ mark: SyncMark) {
-        if hardState != nil { self.mark = mark }
+    func syncCommitIndex() {
+        awaitedCommitIndex = LogIndex((hardState ?? loggedHardState).commit)
+        if hardState != nil { mark = lastMark }
     }
+
+    var isSyncingCommitIndex: Bool { syncedCommitIndex < awaitedCommitIndex }
 
     private func append(_ new: [RaftEntry]) {
         if entries.isEmpty {

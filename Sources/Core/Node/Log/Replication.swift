@@ -109,7 +109,7 @@ final class Replication: Component {
         apply(round.committedEntries)
         // The store does not show that the waiting entries are committed, and `--force-new-cluster` must keep them.
         // After a restart, a sole voter could not commit the removal of the other voter again.
-        if exchange(&hasBecomeSoleVoter, with: false) || backend.isFull { state.log.syncCommitIndex(round.mark) }
+        if exchange(&hasBecomeSoleVoter, with: false) || backend.isFull { state.log.syncCommitIndex() }
         guard !state.isStopped else { return }
         reads.receive(round.readStates)
         peerSnapshots.request(for: round.snapshotRequests)
