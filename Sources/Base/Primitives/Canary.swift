@@ -26,6 +26,8 @@
 
     // MARK: Raft
 
+    /// A leader that has transferred its leadership passes the proposals of its peers on twice.
+    case handoverRepeatsProposals
     /// A vote is sent before it is synced, so the member can vote for another candidate after a crash (rule 1).
     case votesBeforeSync
     /// A candidate requests votes before its own vote is synced (rule 1).

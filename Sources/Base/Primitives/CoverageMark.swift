@@ -48,6 +48,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case raftEarlierTermNotCommitted
     /// A proposal was rejected during a leadership transfer.
     case raftProposalDuringTransfer
+    /// A peer's proposal was held during a leadership transfer, and then passed to the leader.
+    case raftProposalHandedOver
     /// A forwarded configuration change was not permitted, and was replaced by an empty entry.
     case raftForwardedChangeEmptied
     /// A proposal was forwarded again, because the receiving member was no longer the leader.

@@ -180,7 +180,8 @@ extension Raft {
 /// Leadership transfer (thesis, section 3.10).
 extension Raft {
     /// Transfers leadership to a voter, which campaigns as soon as it has all entries. Until then, for at most one
-    /// election timeout, proposals are rejected. A follower forwards the request to the leader.
+    /// election timeout, this member's proposals are rejected, and those of peers are held. A follower forwards the
+    /// request to the leader.
     package mutating func transferLeadership(to member: MemberID) {
         guard role == .leader else {
             guard role == .follower, leader != .none else { return }
@@ -191,6 +192,8 @@ extension Raft {
         }
         guard member != id, member != leadTransferee, tracker.isVoter(member) else { return }
         leadTransferee = member
+        // The transfer and the election can each take an election timeout.
+        if handover == nil { handover = Handover(remainingTicks: 2 * settings.electionTicks) }
         electionElapsedTicks = 0
         if !completeTransferIfReady(), let position = tracker.position(of: member) {
             tracker.members[position].progress.isAppendForced = true

@@ -79,6 +79,11 @@ extension Raft {
     /// Handles proposals that a peer forwarded. As in etcd, a configuration change that is not possible now becomes an
     /// empty entry, and its proposer is not notified (etcd raft v3.6 `raft.go`, `stepLeader`).
     mutating func receiveProposals(_ proposals: RaftMessage) {
+        finishHandoverIfPossible()
+        if handover != nil {
+            handover?.hold(proposals.entries, maxByteCount: settings.maxMessageByteCount)
+            return
+        }
         switch role {
         case .leader:
             guard leadTransferee == nil, departureIndex == nil else { return }
@@ -100,5 +105,41 @@ extension Raft {
         default:
             break
         }
+    }
+}
+
+/// The proposals that peers have forwarded during a leadership transfer. The protocol cannot reject them. etcd drops
+/// them, so that their clients wait for the request timeout. For Raft, holding them is only a delay in the network.
+struct Handover {
+    /// Ticks until the proposals are dropped, so that none takes effect long after its client has given up.
+    var remainingTicks: Int
+    private(set) var proposals: [Bytes?] = []
+    /// Approximate memory of the proposals in bytes.
+    private(set) var byteCount = 0
+
+    /// Adds proposals until they reach a size. Drops the others, and configuration changes.
+    mutating func hold(_ entries: [RaftEntry], maxByteCount: Int) {
+        for entry in entries where entry.type == .normal && byteCount < maxByteCount {
+            proposals.append(entry.data)
+            byteCount += RaftLog.entryOverheadByteCount + (entry.data?.count ?? 0)
+        }
+    }
+}
+
+extension Raft {
+    /// Forwards the held proposals to the new leader, or appends them if the transfer has failed.
+    mutating func finishHandoverIfPossible() {
+        guard leadTransferee == nil, leader != .none, let finished = handover.take() else { return }
+        for data in finished.proposals {
+            reached(.raftProposalHandedOver)
+            _ = try? propose(type: .normal, data: data)
+            if Canary.handoverRepeatsProposals.isChosen { _ = try? propose(type: .normal, data: data) }
+        }
+    }
+
+    mutating func tickHandover() {
+        finishHandoverIfPossible()
+        handover?.remainingTicks -= 1
+        if handover?.remainingTicks == 0 { handover = nil }
     }
 }

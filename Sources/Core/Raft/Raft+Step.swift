@@ -19,6 +19,7 @@ extension Raft {
             } else if Term(message.term) == term || message.type == .preVote || message.type == .preVoteResp {
                 dispatch(message)
             }
+            finishHandoverIfPossible()
         }
     }
 
@@ -104,6 +105,7 @@ extension Raft {
 extension Raft {
     /// Advances the clock by one tick.
     package mutating func tick() {
+        defer { tickHandover() }
         electionElapsedTicks += 1
         guard role == .leader else {
             guard electionElapsedTicks >= electionTimeoutTicks, tracker.isVoter(id) else { return }

@@ -85,6 +85,8 @@ package struct Raft {
     var reads = ReadIndexQueue()
     /// Total size of the entries in the last of `effects.messages`, in bytes, if that message forwards proposals.
     var forwardedByteCount = 0
+    /// Exists from the start of a leadership transfer until a leader accepts proposals again.
+    var handover: Handover?
 
     /// Creates a member from its persisted state, as a follower. The configuration need not contain the member, because
     /// it may be about to join.

@@ -44,7 +44,7 @@ package struct RaftLog {
     package private(set) var pendingByteCount = 0
 
     /// Approximate memory of an entry in bytes, in addition to its data.
-    private static let entryOverheadByteCount = 128
+    static let entryOverheadByteCount = 128
 
     /// Creates a log from persisted entries, which count as synced.
     ///
