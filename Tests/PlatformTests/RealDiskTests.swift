@@ -104,7 +104,7 @@ import Testing
         let expected: [(Int32, DiskError.Kind)] = [
             (ENOENT, .notFound), (EEXIST, .exists), (EAGAIN, .locked), (EWOULDBLOCK, .locked), (ENOSPC, .noSpace),
             (EDQUOT, .other(EDQUOT)), (EIO, .inputOutput), (EISDIR, .isDirectory), (ENOTEMPTY, .notEmpty),
-            (EROFS, .other(EROFS)), (EACCES, .other(EACCES)),
+            (EROFS, .other(EROFS)), (EACCES, .permissionDenied),
         ]
         for (code, kind) in expected { #expect(DiskError.Kind(errno: code) == kind) }
     }

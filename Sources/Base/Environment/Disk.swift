@@ -217,6 +217,7 @@ package struct DiskError: Error, Equatable, Sendable, CustomStringConvertible {
         case exists
         /// Another open file has the lock.
         case locked
+        case permissionDenied
         /// The disk is full.
         case noSpace
         case inputOutput
@@ -235,6 +236,7 @@ package struct DiskError: Error, Equatable, Sendable, CustomStringConvertible {
             case .notFound: "no such file or directory"
             case .exists: "file exists"
             case .locked: "locked by another process"
+            case .permissionDenied: "permission denied"
             case .noSpace: "no space left on device"
             case .inputOutput: "input/output error"
             case .isDirectory: "is a directory"

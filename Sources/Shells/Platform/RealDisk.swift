@@ -138,6 +138,7 @@ extension DiskError.Kind {
         self =
             switch code {
             case ENOENT: .notFound
+            case EACCES: .permissionDenied
             case EEXIST: .exists
             case EWOULDBLOCK: .locked
             case ENOSPC: .noSpace

@@ -91,6 +91,16 @@ import Testing
         try checkWritesAreKept(by: member, member.disk)
     }
 
+    @Test func aStartReplacesTheChecksumsOfAnotherUser() throws {
+        let directory = try RestoredDirectory()
+        try directory.addKey()
+        let path = RestoredDirectory.databasePath + ".checksums"
+        directory.disk.inject(.fail(.permissionDenied), atNext: .open, under: path)
+        let member = try SampleMember(disk: directory.disk)
+        #expect(!member.disk.hasFaults)
+        try checkWritesAreKept(by: member, member.disk)
+    }
+
     @Test func readersExcludeOnlyWriters() throws {
         let directory = try RestoredDirectory()
         let file = BackendFile(disk: directory.disk, path: RestoredDirectory.databasePath)

@@ -52,13 +52,20 @@ final class ChecksumFile: Sendable {
 
     /// Reads the checksums of a state of the file into `table`.
     ///
-    /// - Returns: nil if the file is missing, incomplete or belongs to another state.
+    /// - Returns: nil if the file is missing or incomplete, or belongs to another state or user.
     static func open(
         disk: any Disk, path: String, meta: BoltMeta, table: PageTable, _ mode: DiskOpenMode = .readWrite
     ) throws(BoltError) -> ChecksumFile? {
         let path = Self.path(for: path)
         guard meta.hasDigest, try onDisk({ () throws(DiskError) in try disk.exists(path) }) else { return nil }
-        let file = try onDisk { () throws(DiskError) in try disk.open(path, mode) }
+        let file: any DiskFile
+        do throws(DiskError) {
+            file = try disk.open(path, mode)
+        } catch {
+            // An offline command of root has created the file. etcd would start, because it does not know it.
+            if error.kind == .permissionDenied { return nil }
+            throw .disk(error)
+        }
         let head = try onDisk { () throws(DiskError) in try file.read(at: 0, count: firstBlock * blockByteCount) }
         let stateBlock = 1 + Int(meta.transaction % 2)
         guard head.count == firstBlock * blockByteCount, head[..<blockByteCount] == text[...],
