@@ -127,7 +127,8 @@ package enum ApplyError: Error, Equatable, CustomStringConvertible {
         switch self {
         case .store(let error): error.description
         case .clientV2Request:
-            "detected disallowed v2 WAL for stage --v2-deprecation=write-only: the log contains a client request of the v2 API"
+            "detected disallowed v2 WAL for stage --v2-deprecation=write-only: the log contains a client request of the "
+                + "v2 API; --v2-deprecation=write-only-skip-check discards it"
         }
     }
 }

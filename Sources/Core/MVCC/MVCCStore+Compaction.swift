@@ -57,6 +57,14 @@ extension MVCCStore {
         return remove(try readBatch(recordCount: budget))
     }
 
+    /// Finishes the compactions up to a revision at once, while entries are replayed. No scan may be in progress.
+    package func finishCompactions(through revision: Int64 = .max) throws(MVCCError) {
+        guard let last = compactions.lastIndex(where: { $0.revision <= revision }) else { return }
+        // As after a restart, the last one does the work of all.
+        compactions.removeFirst(last)
+        while !isCompacted(through: revision) { try compactionStep(budget: 10_000) }
+    }
+
     private func compactIndex(budget: Int) -> Int {
         // Visiting a key costs a fraction of reading a record.
         let keyBudget = min(budget, .max / RangeBudget.keysPerRecord) * RangeBudget.keysPerRecord

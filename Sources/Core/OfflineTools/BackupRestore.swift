@@ -149,7 +149,7 @@ package struct BackupRestore {
     }
 
     private static func commit(_ applier: Applier) throws {
-        while applier.mvcc.hasPendingCompaction { try applier.mvcc.compactionStep(budget: 10_000) }
+        try applier.mvcc.finishCompactions()
         try applier.store.commitChanges()
     }
 

@@ -5,6 +5,7 @@ import OfflineTools
 import Primitives
 import RaftStorage
 import SimulatedPlatform
+import Store
 import Testing
 
 /// Starts with a log that is missing, or that no member writes.
@@ -17,6 +18,14 @@ import Testing
         try disk.removeTree(RestoredDirectory.logDirectory)
         #expect(throws: NodeError.self) { _ = try SampleMember(disk: disk) }
         #expect(try disk.exists(received))
+    }
+
+    @Test func aStartBesideAnotherDatabaseDoesNotWriteToTheLog() throws {
+        let directory = try RestoredDirectory()
+        try directory.changeDatabase { $0.recordApplied(index: LogIndex(9), term: Term(1)) }
+        let truncationCount = directory.disk.count(of: .truncate)
+        #expect(throws: NodeError.self) { _ = try SampleMember(disk: directory.disk) }
+        #expect(directory.disk.count(of: .truncate) == truncationCount)
     }
 
     @Test func aLogWithoutAMemberIDIsRejected() throws {

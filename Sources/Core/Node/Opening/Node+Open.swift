@@ -71,7 +71,6 @@ struct NodeOpening {
         let applier = try StoreOpening(disk: disk, settings: settings).openApplier(
             store, usesIndexFile: hasIndexFile, report)
         var log = try openLog(beside: applier.cluster)
-        try check(log)
         // The entries would be applied a second time.
         guard log.isNew || store.appliedIndex > .zero || applier.mvcc.currentRevision <= 1 else {
             throw .inconsistent("the store has keys, but no index of its last entry")
@@ -154,6 +153,7 @@ private struct Replay {
         for entry in entries {
             if applier.store.pendingByteCount > maxUncommittedByteCount {
                 reached(.nodeReplayCommitted)
+                do throws(MVCCError) { try applier.mvcc.finishCompactions() } catch { throw .mvcc(error) }
                 // Opening the log has synced its entries (ordering rule 3).
                 do throws(BoltError) { try applier.store.commitChanges() } catch { throw NodeError(error) }
             }

@@ -18,7 +18,6 @@ struct OpenLog {
     var isNew = false
     /// The incomplete write that was removed from the end of the log; nil if there was none.
     var truncation: WALTruncation?
-    var mismatches: [LogMismatch] = []
 
     var lastIndex: UInt64 { snapshot.index + UInt64(entries.count) }
 
@@ -113,11 +112,12 @@ package enum LogMismatch: Equatable, CustomStringConvertible {
 extension NodeOpening {
     func openLog(beside cluster: Cluster) throws(NodeError) -> OpenLog {
         let defaultDirectory = NodeSettings(dataDirectory: settings.dataDirectory).logDirectory
+        if try Node.hasLog(disk: disk, settings: settings) {
+            let contents = try readLog(beside: cluster)
+            do throws(WALError) { return try continueLog(contents) } catch { throw .log(error) }
+        }
         let hasOtherLog: Bool
         do throws(WALError) {
-            if try WALReader.exists(disk: disk, directory: settings.logDirectory) {
-                return try continueLog(beside: cluster)
-            }
             hasOtherLog = try WALReader.exists(disk: disk, directory: defaultDirectory)
         } catch {
             throw .log(error)
@@ -184,16 +184,29 @@ extension NodeOpening {
         return try write(bootstrap, to: log)
     }
 
-    private func continueLog(beside cluster: Cluster) throws(WALError) -> OpenLog {
+    /// Reads the log. Throws an error if it contradicts the store (ordering rule 7).
+    private func readLog(beside cluster: Cluster) throws(NodeError) -> WALContents {
         let directory = settings.logDirectory
-        let snapshot = try InterruptedInstallation.start(
-            of: WALReader.validSnapshots(disk: disk, directory: directory), storeIndex: store.appliedIndex)
-        let contents = try WALReader.readToAppend(disk: disk, directory: directory, from: snapshot)
+        let contents: WALContents
+        do throws(WALError) {
+            let snapshot = try InterruptedInstallation.start(
+                of: WALReader.validSnapshots(disk: disk, directory: directory), storeIndex: store.appliedIndex)
+            contents = try WALReader.readToAppend(disk: disk, directory: directory, from: snapshot)
+        } catch {
+            throw .log(error)
+        }
+        let mismatch = LogMismatch.all(in: contents, store: store, cluster: cluster)
+            .first { $0 != .interruptedForce || !settings.forcesNewCluster }
+        if let mismatch { throw .inconsistent(mismatch.description) }
+        return contents
+    }
+
+    /// Opens the log for writing, which erases everything after its last readable record.
+    private func continueLog(_ contents: WALContents) throws(WALError) -> OpenLog {
         let writer = try WALWriter.open(continuing: contents, disk: disk, settings: settings.logSettings)
-        let mismatches = LogMismatch.all(in: contents, store: store, cluster: cluster)
         let log = OpenLog(
             metadata: contents.metadata, writer: writer, snapshot: contents.start, hardState: contents.hardState,
-            entries: contents.entries, truncation: contents.truncation, mismatches: mismatches)
+            entries: contents.entries, truncation: contents.truncation)
         // A crash right after the creation of the log may have left it without its first entries. The log of a member
         // that joined is also empty until the leader sends entries, but its ids differ from those computed from the
         // flags, or `--initial-cluster-state` says `existing`.
@@ -213,12 +226,6 @@ extension NodeOpening {
         try log.writer.append(state: log.hardState, entries: log.entries)
         try log.writer.sync()
         return log
-    }
-
-    /// Throws an error if the log and the store contradict each other (ordering rule 7).
-    func check(_ log: OpenLog) throws(NodeError) {
-        let mismatch = log.mismatches.first { $0 != .interruptedForce || !settings.forcesNewCluster }
-        if let mismatch { throw .inconsistent(mismatch.description) }
     }
 
     /// Returns the log for Raft, after all entries that are known to be committed have been applied.
