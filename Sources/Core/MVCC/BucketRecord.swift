@@ -12,6 +12,9 @@ package struct BucketRecord {
         guard let (revision, isTombstone) = unsafe key.withUnsafeBytes({ unsafe Revision.parse(bucketKey: $0) }) else {
             throw .corrupt("a key in bucket key is not a revision")
         }
+        let fitsIndex = revision.main <= KeyChange.greatestMain && (0...KeyChange.greatestSub).contains(revision.sub)
+        // Records before revision 1 are not indexed.
+        guard fitsIndex || revision.main < 1 else { throw .corrupt("revision \(revision) is out of bounds") }
         guard let fields = StoredKeyValue(value) else {
             throw .corrupt("the record of revision \(revision) is not a KeyValue")
         }

@@ -1,7 +1,7 @@
 internal import Environment
 internal import EtcdMessages
-internal import Primitives
-internal import Store
+package import Primitives
+package import Store
 
 extension MVCCStore {
     /// Loads or builds the index, and schedules an unfinished compaction again (etcd v3.6
@@ -29,17 +29,8 @@ extension MVCCStore {
         }
     }
 
-    /// Returns a compaction revision from the `meta` bucket; nil if it was never set.
     func compactRevision(_ key: Bytes) throws(MVCCError) -> Int64? {
-        do throws(StoreError) {
-            guard let value = try store.value(.meta, key: key) else { return nil }
-            guard let revision = Revision.parse(bucketKey: value)?.revision.main,
-                (0...KeyChange.greatestMain).contains(revision)
-            else { throw .corrupt("\(key.text) is not a revision") }
-            return revision
-        } catch {
-            throw .store(error)
-        }
+        do throws(StoreError) { return try store.compactRevision(key) } catch { throw .store(error) }
     }
 
     /// Number of records in the index, including earlier versions and deletions.
@@ -97,9 +88,6 @@ extension MVCCStore {
             let revision = record.revision
             // etcd also ignores records before revision 1.
             guard revision.main >= 1 else { return true }
-            guard revision.main <= KeyChange.greatestMain, (0...KeyChange.greatestSub).contains(revision.sub) else {
-                throw .corrupt("revision \(revision) is out of bounds")
-            }
             visit(
                 KeyChange(
                     revision, isTombstone: record.isTombstone, hasLease: record.fields.lease != 0,
@@ -123,6 +111,17 @@ extension MVCCStore {
             }
             return true
         }
+    }
+}
+
+extension Store {
+    /// Returns a compaction revision from the `meta` bucket; nil if it was never set.
+    package func compactRevision(_ key: Bytes) throws(StoreError) -> Int64? {
+        guard let value = try value(.meta, key: key) else { return nil }
+        guard let revision = Revision.parse(bucketKey: value)?.revision.main,
+            (0...KeyChange.greatestMain).contains(revision)
+        else { throw .corrupt("\(key.text) is not a revision") }
+        return revision
     }
 }
 

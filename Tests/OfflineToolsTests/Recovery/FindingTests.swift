@@ -97,7 +97,24 @@ import Testing
         let expected = Finding(
             .warning, file, "the file was received from the leader and has not replaced the database",
             recovery: isNewer ? "the next start uses it" : "the next start removes it")
-        #expect(try directory.findings() == [expected])
+        let check = try DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: "/data"))
+        defer { check.close() }
+        #expect(check.findings == [expected])
+        #expect(throws: StoreError.locked(path: RestoredDirectory.databasePath)) {
+            try Store.open(disk: disk, path: RestoredDirectory.databasePath).close()
+        }
+    }
+
+    @Test(arguments: [
+        (Bucket.meta, MetaKey.scheduledCompactRevision, [1]),
+        (.meta, MetaKey.finishedCompactRevision, Revision(main: .max, sub: 0).bucketKey()),
+        (.meta, MetaKey.storageVersion, Bytes(text: "9.0.0")),
+        (.key, Revision(main: 2, sub: .max).bucketKey(), []),
+    ])
+    func aRecordThatPreventsTheStartIsAnError(bucket: Bucket, key: Bytes, value: Bytes) throws {
+        try directory.changeDatabase { $0.put(bucket, key: key, value: value) }
+        #expect(try directory.findings().map(\.severity) == [.error])
+        #expect(throws: NodeError.self) { _ = try SampleMember(disk: disk) }
     }
 
     // MARK: Members

@@ -68,6 +68,35 @@ import Testing
         #expect(try SampleMember(disk: disk).state() == member.state())
     }
 
+    @Test func aReplayNeedsNoSpaceForCompactedRevisions() throws {
+        var settings = NodeSettings(dataDirectory: "/data")
+        (settings.commitByteCount, settings.snapshotByteCount) = (1 << 20, .max)
+        settings.logSettings.segmentByteCount = 1 << 20
+        let member = try SampleMember(settings: settings)
+        var compaction = CompactionRequest()
+        for revision in Int64(2)...41 {
+            try member.put("key", Bytes(repeating: 1, count: 1 << 20))
+            compaction.revision = revision
+            try member.propose(.compaction, compaction)
+            try member.wait(milliseconds: 100)
+        }
+        let disk = try damagedDisk(of: member, keepsOlderState: false)
+        var replayByteCount = 0
+        let usedByteCount = disk.usedByteCount
+        disk.beforeOperation = { [unowned disk] _, _ in
+            if disk.names(in: "/repaired/restore.tmp/member/snap").contains("replay") {
+                replayByteCount = max(replayByteCount, disk.usedByteCount - usedByteCount)
+            }
+        }
+        try repair(disk)
+        // The file grows in steps of 16 MiB, and all revisions have 40 MiB.
+        #expect((1..<30 << 20).contains(replayByteCount))
+        let repaired = try SampleMember(disk: disk, settings: settings)
+        #expect(try #require(disk.contents(of: path)).count < 30 << 20)
+        try repaired.wait(milliseconds: 100)
+        #expect(try repaired.state() == member.state())
+    }
+
     /// `--force-new-cluster` would drop the last write. The second repair uses the older state of the database.
     @Test(arguments: [40, 250]) func appliedEntriesStayCommitted(count: Int) throws {
         let member = try SampleMember()
@@ -118,6 +147,22 @@ import Testing
             try repair(disk)
             try #require(try SampleMember(disk: disk).state() == member.state(), "put \(number)")
         }
+    }
+
+    @Test func anOlderStateWithAFlippedBitIsBetterThanALostRootPage() throws {
+        let member = try memberWithUnloggedKeys()
+        try member.put("old", Self.value + Bytes(repeating: 1, count: 5000))
+        for number in 0..<60 {
+            try member.put("key \(number)", Bytes(repeating: 1, count: 500))
+            try member.wait(milliseconds: 100)
+        }
+        let disk = SampleMember.stoppedDisk(member.disk)
+        for range in disk.contents(of: path)?.ranges(of: Self.value) ?? [] {
+            disk.flipBit(0, at: range.lowerBound, of: path)
+        }
+        lose(page: try metas(on: disk)[1].root, on: disk)
+        try repair(disk)
+        #expect(try SampleMember(disk: disk).state().revision == member.state().revision)
     }
 
     @Test func aRepairThatMayHaveDisabledAuthenticationReportsAnError() throws {

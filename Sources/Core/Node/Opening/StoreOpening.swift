@@ -4,7 +4,7 @@ internal import EtcdMessages
 internal import MVCC
 internal import Primitives
 internal import RaftStorage
-internal import Store
+package import Store
 
 /// Opens a store and its in-memory state: the member's own at the start, or one from the leader later.
 struct StoreOpening {
@@ -65,19 +65,19 @@ struct StoreOpening {
             throw .inconsistent(
                 "the store has no term: it was written by etcd 3.4 or before; start it with etcd 3.5 first")
         }
-        let record: Bytes?
-        do throws(StoreError) {
-            record = try store.value(.meta, key: MetaKey.storageVersion)
-        } catch {
-            throw .store(error)
-        }
-        guard let record else { return }
-        guard let version = EtcdVersion(record.text) else {
-            throw .inconsistent("the store's version is invalid: \(record.text)")
-        }
-        guard version.release <= EtcdVersion.newestReadable else {
-            throw .inconsistent("the store has version \(version), which is newer than this server supports")
-        }
+        let problem: String?
+        do throws(StoreError) { problem = try store.versionProblem() } catch { throw .store(error) }
+        if let problem { throw .inconsistent(problem) }
+    }
+}
+
+extension Store {
+    /// Returns the reason why this server does not support the storage version; nil if it does.
+    package func versionProblem() throws(StoreError) -> String? {
+        guard let record = try value(.meta, key: MetaKey.storageVersion) else { return nil }
+        guard let version = EtcdVersion(record.text) else { return "the store's version is invalid: \(record.text)" }
+        return version.release <= EtcdVersion.newestReadable
+            ? nil : "the store has version \(version), which is newer than this server supports"
     }
 }
 

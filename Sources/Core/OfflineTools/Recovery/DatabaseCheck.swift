@@ -3,6 +3,7 @@ internal import Auth
 internal import Environment
 internal import EtcdMessages
 internal import MVCC
+internal import Node
 internal import Primitives
 internal import RaftStorage
 internal import Store
@@ -15,6 +16,8 @@ struct DatabaseCheck {
     private(set) var findings: [Finding] = []
     private var damagedPages: [BoltProblem] = []
     private(set) var keys: KeyHistoryCheck
+    /// The revision of the last finished compaction; `Int64.max` if it cannot be read.
+    let finishedCompactRevision: Int64
     /// The contents; nil if the indexes in the `meta` bucket cannot be read.
     private(set) var store: Store?
     /// The members; nil if they cannot be read.
@@ -26,7 +29,9 @@ struct DatabaseCheck {
     init(_ bolt: BoltInspection, file: String) {
         self.bolt = bolt
         self.file = file
-        keys = KeyHistoryCheck(compactedRevision: Self.compactedRevision(bolt))
+        finishedCompactRevision = Self.compactRevision(MetaKey.finishedCompactRevision, in: bolt)
+        let scheduled = Self.compactRevision(MetaKey.scheduledCompactRevision, in: bolt)
+        keys = KeyHistoryCheck(compactedRevision: max(finishedCompactRevision, scheduled))
         checkHead()
         damagedPages = surveyKeys()
         for problem in damagedPages { findings.append(Finding(problem, file: file)) }
@@ -40,6 +45,13 @@ struct DatabaseCheck {
 
     /// Whether the list of buckets, which also contains the small ones, or the bucket `auth` has a damaged page.
     var mayLackBuckets: Bool { damagedPages.contains { $0.bucket == nil || $0.bucket == Bucket.auth.name } }
+
+    /// Returns whether this state has lost a page of its own, and with it records that its older state still has.
+    func hasLostMore(than older: DatabaseCheck) -> Bool {
+        let shared = Set(older.damagedPages.map(\.page))
+        let hasLostPage = damagedPages.contains { !$0.isReadable && !shared.contains($0.page) }
+        return hasLostPage && (store == nil || keys.recordCount < older.keys.recordCount)
+    }
 
     /// Returns whether a record of the bucket `key` may have been read from a page with a wrong checksum.
     func isDoubtful(_ key: Bytes) -> Bool {
@@ -59,21 +71,16 @@ struct DatabaseCheck {
         }
     }
 
-    /// Returns the revision of the last scheduled compaction; `Int64.max` if it cannot be read.
-    private static func compactedRevision(_ bolt: BoltInspection) -> Int64 {
+    /// Returns a compaction's revision: 0 if there is none, `Int64.max` if it cannot be read.
+    private static func compactRevision(_ key: Bytes, in bolt: BoltInspection) -> Int64 {
         let view = bolt.file.pin()
         defer { bolt.file.release(view) }
-        var newest: Int64 = 0
-        for key in [MetaKey.scheduledCompactRevision, MetaKey.finishedCompactRevision] {
-            do throws(BoltError) {
-                guard let value = try view.get(bucket: Bucket.meta.name, key: key) else { continue }
-                guard let revision = Revision.parse(bucketKey: value)?.revision.main else { return .max }
-                newest = max(newest, revision)
-            } catch {
-                return .max
-            }
+        do throws(BoltError) {
+            guard let value = try view.get(bucket: Bucket.meta.name, key: key) else { return 0 }
+            return Revision.parse(bucketKey: value)?.revision.main ?? .max
+        } catch {
+            return .max
         }
-        return newest
     }
 
     private mutating func checkHead() {
@@ -110,6 +117,12 @@ struct DatabaseCheck {
             let auth = read("users and roles", from: store) { store throws(StoreError) in try AuthStore(store: store) }
             isAuthenticationEnabled = auth?.isEnabled ?? false
             _ = read("alarms", from: store) { (store) throws(StoreError) in try AlarmStore(store: store) }
+            for key in [MetaKey.scheduledCompactRevision, MetaKey.finishedCompactRevision] {
+                _ = read("compactions", from: store) { store throws(StoreError) in try store.compactRevision(key) }
+            }
+            if let problem = try store.versionProblem() {
+                findings.append(Finding(.error, file, at: "bucket meta", problem, recovery: "the other records"))
+            }
         } catch {
             findings.append(
                 Finding(

@@ -14,6 +14,8 @@ package final class DirectoryCheck {
     private(set) var findings: [Finding] = []
     /// nil if there is no database, or if it has no valid meta page.
     private(set) var database: DatabaseCheck?
+    /// The database that a received file will replace. Its lock excludes a start.
+    private var replaced: DatabaseCheck?
     /// nil if there is no log.
     private(set) var log: LogCheck?
     private(set) var snapshots: SnapshotCheck?
@@ -47,8 +49,8 @@ package final class DirectoryCheck {
     }
 
     package func close() {
-        database?.bolt.close()
-        database = nil
+        database.take()?.bolt.close()
+        replaced.take()?.bolt.close()
     }
 
     /// Index of the last entry in the database; nil if it is unknown.
@@ -90,8 +92,7 @@ package final class DirectoryCheck {
                     "the file was received from the leader and has not replaced the database",
                     recovery: isNeeded ? "the next start uses it" : "the next start removes it"))
             guard isNeeded else { continue }
-            database?.bolt.close()
-            database = nil
+            replaced = database.take()
             try openDatabase(at: path)
         }
     }

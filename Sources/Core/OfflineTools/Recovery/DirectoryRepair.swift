@@ -12,6 +12,7 @@ internal import Store
 /// ```
 /// the database has errors, but its older state has none        that state, and the log after it
 /// both have errors, and the log contains all their data        log only: the next start builds the database
+/// both have errors, and the older state has lost less          its readable records, and the log after them
 /// otherwise                                                    the readable records, and the log after them
 /// the log has errors before the last entry in the database     a log that begins with a snapshot at that entry
 /// ```
@@ -63,8 +64,9 @@ package struct DirectoryRepair {
             let older = check.database.flatMap { current in
                 (try? current.bolt.previous()).map { DatabaseCheck($0, file: current.file) }
             }
-            if let older, !older.hasErrors, let log = completeLog(after: older) {
-                try write(older, log)
+            let olderLog = older.flatMap(completeLog)
+            if let older, let olderLog, !older.hasErrors {
+                try write(older, olderLog)
                 return older
             }
             if try logReplaces([check.database, older].compactMap(\.self)) {
@@ -75,6 +77,10 @@ package struct DirectoryRepair {
                 }
                 try writeLog(from: WALSnapshot(), nil, check.log)
                 return nil
+            }
+            if let older, let olderLog, check.database?.hasLostMore(than: older) == true {
+                try write(older, olderLog)
+                return older
             }
         }
         guard let database = check.database else {
@@ -87,7 +93,7 @@ package struct DirectoryRepair {
     /// Returns whether a start would build all data in these states of the database from the log.
     private func logReplaces(_ states: [DatabaseCheck]) throws(RecoveryError) -> Bool {
         guard LogCheck.containsAllData(disk: disk, path: check.files.logDirectory) else { return false }
-        if states.isEmpty { return true }
+        guard let compactedRevision = states.map(\.finishedCompactRevision).min() else { return true }
         // This store is not kept, because the effects of some entries depend on the member's flags.
         let directory = "\(target.snapDirectory)/replay"
         try onDisk { () throws(DiskError) in try disk.makeDirectory(directory) }
@@ -105,7 +111,7 @@ package struct DirectoryRepair {
             store.close()
             try? disk.removeTree(directory)
         }
-        return states.allSatisfy(try LogReplay(entries, to: store).explains)
+        return states.allSatisfy(try LogReplay(entries, to: store, compactingThrough: compactedRevision).explains)
     }
 
     /// The new directory cannot show this loss itself.
@@ -194,7 +200,7 @@ package struct DirectoryRepair {
     }
 
     /// Limits of one transaction, so that the size of the database does not matter.
-    private static let commitByteCount = 16 << 20
+    static let commitByteCount = 16 << 20
     private static let commitChangeCount = 50_000
 
     private static func commit(_ store: Store) throws(StoreError) {

@@ -13,20 +13,22 @@ internal import Store
 /// database that has no log (etcd issue 9109). An older version can also have executed an entry that is now
 /// rejected. Only a comparison with the database shows this.
 struct LogReplay {
-    private static let commitByteCount = 16 << 20
-
     private let applier: Applier
     private var hasEnabledAuthentication = false
 
-    /// Applies the entries. Compactions remove no records.
-    init(_ entries: [RaftEntry], to store: Store) throws(RecoveryError) {
+    /// Applies the entries.
+    ///
+    /// - Parameter revision: Later compactions remove no records, because the database may still have them.
+    init(_ entries: [RaftEntry], to store: Store, compactingThrough revision: Int64) throws(RecoveryError) {
         assertAlways(store.appliedIndex == .zero, "the store is empty")
         do {
             applier = try Applier.open(store: store, mvcc: MVCCStore(store: store), settings: .permissive)
             for entry in entries {
                 _ = try applier.apply(entry) { _ in .unwanted }
                 if applier.auth.isEnabled { hasEnabledAuthentication = true }
-                if store.pendingByteCount > Self.commitByteCount { try store.commitChanges() }
+                guard store.pendingByteCount > DirectoryRepair.commitByteCount else { continue }
+                try applier.mvcc.finishCompactions(through: revision)
+                try store.commitChanges()
             }
         } catch {
             throw .failed("\(error)")
