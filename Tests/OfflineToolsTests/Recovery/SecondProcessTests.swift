@@ -95,10 +95,22 @@ import Testing
         let directory = try RestoredDirectory()
         try directory.addKey()
         let path = RestoredDirectory.databasePath + ".checksums"
-        directory.disk.inject(.fail(.permissionDenied), atNext: .open, under: path)
+        directory.disk.beforeOperation = { [unowned disk = directory.disk] _, _ in
+            disk.inject(.fail(.permissionDenied), atNext: .open, under: path)
+        }
         let member = try SampleMember(disk: directory.disk)
-        #expect(!member.disk.hasFaults)
+        #expect(!member.disk.takeTriggeredFaults().isEmpty)
         try checkWritesAreKept(by: member, member.disk)
+    }
+
+    @Test func aStartUsesChecksumsThatItCanOnlyRead() throws {
+        let directory = try RestoredDirectory()
+        let (disk, path, value) = (directory.disk, RestoredDirectory.databasePath, Bytes(text: "the damaged value"))
+        try directory.addKey(value: value)
+        disk.flipBit(0, at: try #require(disk.contents(of: path)?.firstRange(of: value)).lowerBound, of: path)
+        disk.inject(.fail(.permissionDenied), atNext: .open, under: path + ".checksums")
+        let error = #expect(throws: NodeError.self) { _ = try SampleMember(disk: disk) }
+        #expect(error?.description.contains("checksum mismatch") == true)
     }
 
     @Test func readersExcludeOnlyWriters() throws {

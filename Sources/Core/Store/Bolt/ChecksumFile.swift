@@ -56,15 +56,16 @@ final class ChecksumFile: Sendable {
     static func open(
         disk: any Disk, path: String, meta: BoltMeta, table: PageTable, _ mode: DiskOpenMode = .readWrite
     ) throws(BoltError) -> ChecksumFile? {
-        let path = Self.path(for: path)
-        guard meta.hasDigest, try onDisk({ () throws(DiskError) in try disk.exists(path) }) else { return nil }
+        let ownPath = Self.path(for: path)
+        guard meta.hasDigest, try onDisk({ () throws(DiskError) in try disk.exists(ownPath) }) else { return nil }
         let file: any DiskFile
         do throws(DiskError) {
-            file = try disk.open(path, mode)
+            file = try disk.open(ownPath, mode)
         } catch {
-            // An offline command of root has created the file. etcd would start, because it does not know it.
-            if error.kind == .permissionDenied { return nil }
-            throw .disk(error)
+            guard error.kind == .permissionDenied else { throw .disk(error) }
+            // An offline command of root has created the file, and etcd would start. Readable checksums still apply.
+            if mode != .readOnly { try open(disk: disk, path: path, meta: meta, table: table, .readOnly)?.file.close() }
+            return nil
         }
         let head = try onDisk { () throws(DiskError) in try file.read(at: 0, count: firstBlock * blockByteCount) }
         let stateBlock = 1 + Int(meta.transaction % 2)
