@@ -81,6 +81,14 @@ import Testing
         #expect(try bench.bucketKeys().count == 2)
     }
 
+    @Test func waitingCompactionsAreMerged() throws {
+        let bench = try Bench()
+        for _ in 0..<20 { try bench.put("k") }
+        for revision in [Int64(5), 8, 12] { _ = try bench.mvcc.compact(to: revision) }
+        while !bench.mvcc.isCompacted(through: 8) { try bench.mvcc.compactionStep(budget: 2) }
+        #expect(try bench.bucketKeys().first?.revision.main == 12 && !bench.mvcc.hasPendingCompaction)
+    }
+
     @Test func compactionsAreQueued() throws {
         let bench = try Bench()
         for _ in 0..<20 { try bench.put("k") }

@@ -32,6 +32,37 @@ import Watch
         #expect(hashes[0] == hashes[1] && hashes[0].count == 1)
     }
 
+    /// A member that catches up applies the compactions of hours in a few rounds. No time passes here.
+    @Test(arguments: [false, true]) func queuedCompactionsKeepPaceWithTheEntries(hasJob: Bool) throws {
+        let member = try member { $0.compactionSliceCount = 10 }
+        _ = member.compact(291)
+        if hasJob { member.runLog() }
+        for _ in 0..<10 where hasJob && member.readJobs.isEmpty { member.pump() }
+        try #require(member.readJobs.count == (hasJob ? 1 : 0))
+        for revision in 302...2000 {
+            member.put("k\(revision % 10)")
+            if revision % 20 == 0 { _ = member.compact(Int64(revision)) }
+        }
+        while member.node.mvcc.currentRevision < 2000 { member.runLog() }
+        #expect(try member.node.store.recordCount(.key) < 100)
+        for _ in 0..<5 { member.commit() }
+        #expect(try member.node.store.recordCount(.key) == 10 && member.node.store.openViewCount == 1)
+    }
+
+    /// One commit for all removals would copy most pages of the file.
+    @Test func aStartDoesNotFinishQueuedCompactionsAtOnce() throws {
+        let member = try member { _ in }
+        for revision in [Int64(290), 291] { _ = member.compact(revision) }
+        // The commit index is written with the next entry.
+        for _ in 0..<2 {
+            member.put("next")
+            while !member.logJobs.isEmpty { member.runLog() }
+        }
+        let opened = try Node.open(
+            disk: member.crashed(), settings: TestMember.settings, monotonicNanoseconds: 0, unixNanoseconds: 0)
+        #expect(opened.node.mvcc.hasCompactionBacklog)
+    }
+
     private func watch(_ key: String, from revision: Int64, _ member: TestMember) -> RequestToken {
         var request = WatchCreateRequest()
         (request.key, request.startRevision) = (Bytes(text: key), revision)

@@ -105,6 +105,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case nodeProposalHeld
     /// A client waited until a compaction was committed to the backend.
     case nodeCompactionWaited
+    /// A backlog of compactions was advanced between two entries.
+    case nodeCompactionKeptPace
     /// Requests were rejected, because applying entries or committing to the backend lagged too far behind.
     case nodeTooManyRequests
     /// Committed entries waited, because the uncommitted changes of the backend used too much memory.

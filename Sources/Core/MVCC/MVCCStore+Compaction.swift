@@ -26,6 +26,9 @@ extension MVCCStore {
     /// True if a compaction is unfinished; call `compactionStep` to continue it.
     package var hasPendingCompaction: Bool { !compactions.isEmpty }
 
+    /// True if a compaction waits for an earlier one.
+    package var hasCompactionBacklog: Bool { compactions.count > 1 }
+
     /// The progress of the oldest unfinished compaction; nil if there is none.
     package var compactionProgress: CompactionProgress? {
         guard let job = compactions.first else { return nil }
@@ -38,7 +41,7 @@ extension MVCCStore {
 
     /// Returns whether all compactions up to `revision` are finished.
     package func isCompacted(through revision: Int64) -> Bool {
-        compactions.allSatisfy { $0.revision > revision }
+        compactions.allSatisfy { $0.firstMergedRevision ?? $0.revision > revision }
     }
 
     /// Executes one slice of the oldest unfinished compaction: compacts some keys of the index, or removes some
@@ -57,7 +60,7 @@ extension MVCCStore {
         return remove(try readBatch(recordCount: budget))
     }
 
-    /// Finishes the compactions up to a revision at once, while entries are replayed. No scan may be in progress.
+    /// Finishes the compactions up to a revision at once, for the offline tools. No scan may be in progress.
     package func finishCompactions(through revision: Int64 = .max) throws(MVCCError) {
         guard let last = compactions.lastIndex(where: { $0.revision <= revision }) else { return }
         // As after a restart, the last one does the work of all.
@@ -117,6 +120,11 @@ extension MVCCStore {
         }
         compactions.removeFirst()
         counts.compactionCount &+= 1
+        // Each compaction reads all older records, and those that have waited store no hash.
+        guard hasCompactionBacklog else { return }
+        let firstRevision = compactions[0].revision
+        compactions.removeFirst(compactions.count - 1)
+        compactions[0].firstMergedRevision = firstRevision
     }
 }
 
@@ -132,6 +140,8 @@ struct CompactionJob {
     /// True if the checksum of the records is stored for comparison. False if the previous compaction was unfinished:
     /// the records then differ from those of other members.
     let hashes: Bool
+    /// The revision of the first compaction whose work this one has taken over; nil if there is none.
+    var firstMergedRevision: Int64?
 
     /// The key at which the next slice continues in the index; nil if the index is compacted.
     var indexPosition: Bytes? = []

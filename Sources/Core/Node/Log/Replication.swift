@@ -137,6 +137,7 @@ final class Replication: Component {
             }
             do throws(ApplyError) {
                 try apply(entry)
+                compactions.keepPace(with: entry)
             } catch {
                 state.stop(.apply(error))
             }

@@ -78,7 +78,9 @@ struct NodeOpening {
         var notes = notes + addressSpaceNotes + truncationNotes(log)
         notes += try recoverMembership(log, applier)
         // Raft needs the configuration that results from all committed entries, so apply them first.
-        var replay = Replay(maxUncommittedByteCount: settings.maxUncommittedByteCount)
+        var replay = Replay(
+            maxUncommittedByteCount: settings.maxUncommittedByteCount,
+            pace: CompactionPace(sliceRecordCount: settings.compactionSliceCount))
         try replay.apply(log.committedEntries, to: applier)
         if settings.forcesNewCluster {
             try replay.apply(try forceNewCluster(&log, applier.cluster, notes: &notes), to: applier)
@@ -144,6 +146,7 @@ struct NodeOpening {
 /// The entries that a start applies, because the store does not contain them yet.
 private struct Replay {
     let maxUncommittedByteCount: Int
+    var pace: CompactionPace
     /// Index of the last entry that requires a snapshot at once; nil if there is none.
     private(set) var forcedSnapshotIndex: LogIndex?
     /// Events to report once the member runs.
@@ -153,7 +156,6 @@ private struct Replay {
         for entry in entries {
             if applier.store.pendingByteCount > maxUncommittedByteCount {
                 reached(.nodeReplayCommitted)
-                do throws(MVCCError) { try applier.mvcc.finishCompactions() } catch { throw .mvcc(error) }
                 // Opening the log has synced its entries (ordering rule 3).
                 do throws(BoltError) { try applier.store.commitChanges() } catch { throw NodeError(error) }
             }
@@ -165,6 +167,13 @@ private struct Replay {
                 }
             } catch {
                 throw .apply(error)
+            }
+            for _ in 0..<pace.sliceCount(after: entry, in: applier.mvcc) {
+                do throws(MVCCError) {
+                    try applier.mvcc.compactionStep(budget: pace.sliceRecordCount)
+                } catch {
+                    throw .mvcc(error)
+                }
             }
         }
     }

@@ -8,6 +8,14 @@ internal import Store
 
 /// Removes compacted revisions in slices, and proposes automatic compactions (`--auto-compaction-retention`).
 final class Compactions: Component {
+    /// The job that reads the next records.
+    private enum Scan {
+        case idle
+        case running
+        /// The result will be ignored: the compaction has advanced, or a snapshot has replaced its store.
+        case outdated
+    }
+
     private let state: NodeState
     private let backend: Backend
     private let proposals: Proposals
@@ -24,8 +32,8 @@ final class Compactions: Component {
     private var nextSlice: UInt64 = 0
     /// Number of records that the compaction may still visit before it pauses.
     private var remainingBatchCount: Int
-    /// Identifies the store whose records a job reads; nil if there is no job.
-    private var scannedStore: ObjectIdentifier?
+    private var scan = Scan.idle
+    private var pace: CompactionPace
 
     /// Maximum numbers of records and bytes that a job reads. The loop thread removes these records in about 0.3 ms.
     private static let jobRecordCount = 1000
@@ -36,6 +44,7 @@ final class Compactions: Component {
         self.backend = backend
         self.proposals = proposals
         remainingBatchCount = state.settings.compactionBatchCount
+        pace = CompactionPace(sliceRecordCount: state.settings.compactionSliceCount)
         autoCompactor = AutoCompactor(
             mode: state.settings.autoCompactionMode, retention: state.settings.autoCompactionRetention, now: state.now,
             revision: state.mvcc.currentRevision)
@@ -51,7 +60,7 @@ final class Compactions: Component {
 
     func cancel(_ token: RequestToken) { results[token] = nil }
 
-    private var canCompact: Bool { state.mvcc.hasPendingCompaction && scannedStore == nil }
+    private var canCompact: Bool { state.mvcc.hasPendingCompaction && scan == .idle }
 
     var nextDeadline: UInt64 {
         min(autoCompactor?.nextDeadline ?? .max, canCompact ? nextSlice : .max)
@@ -89,16 +98,26 @@ final class Compactions: Component {
                 try mvcc.compactionStep(budget: min(remainingBatchCount, sliceCount))
             }
         }
-        scannedStore = ObjectIdentifier(state.store)
-        let scan = mvcc.beginCompactionScan(
+        scan = .running
+        let job = mvcc.beginCompactionScan(
             recordCount: min(remainingBatchCount, Self.jobRecordCount), byteCount: Self.jobByteCount)
-        state.emit(.read(.compaction(scan)))
+        state.emit(.read(.compaction(job)))
     }
 
-    /// Removes the records that a job has found, unless a snapshot has replaced their store.
-    func read(_ scan: CompactionScan, _ result: Result<CompactionBatch, MVCCError>) {
-        state.store.release(scan.view)
-        guard scannedStore.take() == ObjectIdentifier(state.store) else { return }
+    /// Advances a backlog of compactions after an entry was applied.
+    func keepPace(with entry: RaftEntry) {
+        let mvcc = state.mvcc
+        for _ in 0..<pace.sliceCount(after: entry, in: mvcc) where mvcc.hasPendingCompaction && !state.isStopped {
+            reached(.nodeCompactionKeptPace)
+            if scan == .running { scan = .outdated }
+            advance { () throws(MVCCError) in try mvcc.compactionStep(budget: pace.sliceRecordCount) }
+        }
+    }
+
+    /// Removes the records that a job has found.
+    func read(_ job: CompactionScan, _ result: Result<CompactionBatch, MVCCError>) {
+        state.store.release(job.view)
+        guard exchange(&scan, with: .idle) == .running else { return }
         advance { () throws(MVCCError) in state.mvcc.remove(try result.get()) }
     }
 
@@ -133,7 +152,29 @@ final class Compactions: Component {
     }
 
     func storeReplaced() {
+        if scan == .running { scan = .outdated }
         nextSlice = state.now
         remainingBatchCount = state.settings.compactionBatchCount
+    }
+}
+
+/// Lets a backlog of compactions advance in proportion to the applied entries. A member that catches up, or replays a
+/// long log, would otherwise store all revisions of these entries, and could exceed its quota.
+struct CompactionPace {
+    /// Compactions read this many times as much as is applied.
+    private static let factor = 4
+
+    /// Maximum number of records that a slice reads.
+    let sliceRecordCount: Int
+    /// The required work in bytes that is too little for a slice.
+    private(set) var owedByteCount = 0
+
+    /// Returns the number of slices to execute after an entry.
+    mutating func sliceCount(after entry: RaftEntry, in mvcc: MVCCStore) -> Int {
+        guard mvcc.hasCompactionBacklog else { return 0 }
+        let sliceByteCount = RangeBudget.slice.byteCount
+        owedByteCount += Self.factor * max(entry.data?.count ?? 0, sliceByteCount / sliceRecordCount)
+        defer { owedByteCount %= sliceByteCount }
+        return owedByteCount / sliceByteCount
     }
 }
