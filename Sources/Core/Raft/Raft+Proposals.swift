@@ -111,7 +111,7 @@ extension Raft {
 /// The proposals that peers have forwarded during a leadership transfer. The protocol cannot reject them. etcd drops
 /// them, so that their clients wait for the request timeout. For Raft, holding them is only a delay in the network.
 struct Handover {
-    /// Ticks until the proposals are dropped, so that none takes effect long after its client has given up.
+    /// Ticks until the proposals are dropped, because their clients give up. A suspended process does not tick.
     var remainingTicks: Int
     private(set) var proposals: [Bytes?] = []
     /// Approximate memory of the proposals in bytes.
