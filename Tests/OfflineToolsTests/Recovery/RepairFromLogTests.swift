@@ -91,10 +91,14 @@ import Testing
         try repair(disk)
         // The file grows in steps of 16 MiB, and all revisions have 40 MiB.
         #expect((1..<30 << 20).contains(replayByteCount))
-        let repaired = try SampleMember(disk: disk, settings: settings)
-        #expect(try #require(disk.contents(of: path)).count < 30 << 20)
-        try repaired.wait(milliseconds: 100)
-        #expect(try repaired.state() == member.state())
+        // The second start commits nothing during its replay.
+        for tableCount in [8, 64] {
+            settings.maxFrozenTableCount = tableCount
+            let repaired = try SampleMember(disk: SampleMember.stoppedDisk(disk), settings: settings)
+            try repaired.wait(milliseconds: 100)
+            #expect(try #require(repaired.disk.contents(of: path)).count < 30 << 20)
+            #expect(try repaired.state() == member.state())
+        }
     }
 
     /// `--force-new-cluster` would drop the last write. The second repair uses the older state of the database.
@@ -161,7 +165,7 @@ import Testing
             disk.flipBit(0, at: range.lowerBound, of: path)
         }
         lose(page: try metas(on: disk)[1].root, on: disk)
-        try repair(disk)
+        #expect(try repair(disk).text.contains("ERROR member/snap/db: records may be lost or wrong"))
         #expect(try SampleMember(disk: disk).state().revision == member.state().revision)
     }
 

@@ -53,7 +53,7 @@ package struct DirectoryRepair {
         defer { result.close() }
         // An empty database does not show whether there are other members.
         if !check.isSound, result.database?.cluster?.members.count != 1 { result.add(Self.quorumWarning) }
-        if source?.mayLackBuckets == true { result.add(Self.bucketsError) }
+        if let source, source.hasErrors { result.add(source.mayLackBuckets ? Self.bucketsError : Self.recordsError) }
         if check.files.walDirectory != nil { result.add(Self.walDirectoryWarning) }
         return result.report
     }
@@ -114,7 +114,11 @@ package struct DirectoryRepair {
         return states.allSatisfy(try LogReplay(entries, to: store, compactingThrough: compactedRevision).explains)
     }
 
-    /// The new directory cannot show this loss itself.
+    /// The new directory cannot show these losses itself.
+    private static let recordsError = Finding(
+        .error, "member/snap/db", "records may be lost or wrong, and the entries after them may have other effects",
+        recovery: "prefer a backup or another member; otherwise start without access for clients, and verify the keys")
+
     private static let bucketsError = Finding(
         .error, "member/snap/db", "whole buckets may be lost, and authentication may be disabled",
         recovery: "start the member without access for clients, and verify its keys, its users and 'auth status'")
