@@ -55,6 +55,25 @@ import Testing
         try member.expectNothingLeft()
     }
 
+    /// Small slices make the repeated call wait for a job that reads the queue.
+    @Test(arguments: [false, true]) func anOwnerKeepsItsKeyIfItCancelsARepeatedCall(isCampaign: Bool) throws {
+        let member = try TestMember(configure: { $0.rangeSlice.keyCount = 1 })
+        member.start()
+        try member.grant(1)
+        try member.put("earlier")
+        _ = member.lock("l", lease: 1)
+        member.settle()
+        for number in 2...10 { try member.put("l/\(number)") }
+        member.isReadingStalled = true
+        let again = isCampaign ? member.campaign("l", lease: 1, "") : member.lock("l", lease: 1)
+        member.settle()
+        try #require(member.result(again) == nil)
+        member.cancel(again)
+        member.isReadingStalled = false
+        member.settle()
+        #expect(try member.keys("l").first?.key.text == "l/1")
+    }
+
     @Test func aClientWithAnExpiredLeaseIsSkipped() throws {
         let calls = (1...3).map { member.lock("l", lease: Int64($0)) }
         member.settle()

@@ -71,8 +71,7 @@ extension LockManager {
             }
             acquisition.createRevision = own.createRevision
         }
-        // An existing key belongs to another call. If this call was cancelled, the key must not be deleted.
-        if acquisition.isCancelled, !response.succeeded { acquisition.createRevision = 0 }
+        acquisition.hasCreatedKey = response.succeeded
         update(token, .acquiring(acquisition))
         if acquisition.isCancelled { throw .canceled }
         guard !response.succeeded, acquisition.purpose != .lock else { return readQueue(acquisition, token) }
@@ -177,7 +176,8 @@ extension LockManager {
     /// Deletes the key of a client that no longer waits. The result is ignored, because the key is deleted at the
     /// latest when its lease expires.
     func deleteKey(of acquisition: Acquisition, from sender: Sender) {
-        guard acquisition.createRevision > 0 else { return }
+        // With an existing key, the client may already own the lock.
+        guard acquisition.hasCreatedKey || acquisition.hasWaited else { return }
         let txn = LockRequests.delete(acquisition.key, createRevision: acquisition.createRevision)
         var proposal = Proposal(.txn, txn)
         proposal.isCleanup = true

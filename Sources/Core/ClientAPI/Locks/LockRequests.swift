@@ -198,6 +198,8 @@ struct Acquisition {
     var entryRevision: Int64 = 0
     /// True if another client was first.
     var hasWaited = false
+    /// False if an earlier call with the same lease has put the key.
+    var hasCreatedKey = false
     /// True if the client cancelled the call while its key was being written. The key is then deleted once it exists.
     var isCancelled = false
 
