@@ -120,7 +120,7 @@ extension MVCCStore {
         }
         compactions.removeFirst()
         counts.compactionCount &+= 1
-        // Each compaction reads all older records, and those that have waited store no hash.
+        // Merging the queued compactions saves scans. It loses no hash, because they store none.
         guard hasCompactionBacklog else { return }
         let firstRevision = compactions[0].revision
         compactions.removeFirst(compactions.count - 1)
