@@ -45,8 +45,10 @@ final class EtcdRegistryStore {
         for scheme in ["http://", "https://"] where text.lowercased().hasPrefix(scheme) {
             text.removeFirst(scheme.count)
         }
-        // etcd's client ignores a path, and dials the local system if the host is empty.
-        text = (text.hasPrefix(":") ? "localhost" : "") + text.prefix { $0 != "/" }
+        // etcd's client ignores a user and a path, and dials the local system if the host is empty.
+        text = String(text.prefix { $0 != "/" })
+        if let end = text.lastIndex(of: "@") { text.removeSubrange(...end) }
+        if text.hasPrefix(":") { text = "localhost" + text }
         do throws(NetworkError) {
             return try ListenAddress(parsing: text)
         } catch {
