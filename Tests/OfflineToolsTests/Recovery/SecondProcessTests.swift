@@ -103,6 +103,18 @@ import Testing
         try checkWritesAreKept(by: member, member.disk)
     }
 
+    @Test func aStartReplacesTheUnfinishedChecksumsOfAnotherUser() throws {
+        let directory = try RestoredDirectory()
+        try directory.addKey()
+        let (disk, path) = (directory.disk, RestoredDirectory.databasePath + ".tmp.checksums")
+        try disk.rename(RestoredDirectory.databasePath + ".checksums", to: path)
+        let leftover = try disk.open(path, .readOnly)
+        let member = try SampleMember(disk: disk)
+        let contents = try leftover.read(at: 0, count: leftover.byteCount())
+        try checkWritesAreKept(by: member, disk)
+        #expect(try leftover.read(at: 0, count: contents.count) == contents, "the member has its own file")
+    }
+
     @Test func aStartUsesChecksumsThatItCanOnlyRead() throws {
         let directory = try RestoredDirectory()
         let (disk, path, value) = (directory.disk, RestoredDirectory.databasePath, Bytes(text: "the damaged value"))

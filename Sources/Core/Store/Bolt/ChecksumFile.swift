@@ -130,8 +130,9 @@ final class ChecksumFile: Sendable {
         let blockCount = Self.blockCount(of: meta)
         let blocksInWrite = 2048
         return try onDisk { () throws(DiskError) in
-            let file = try disk.open(temporary, .create)
-            try file.truncate(byteCount: 0)
+            // A leftover can belong to another user.
+            if try disk.exists(temporary) { try disk.remove(temporary) }
+            let file = try disk.open(temporary, .createNew)
             var head = text
             for block in 1..<firstBlock {
                 head += block == 1 + Int(meta.transaction % 2) ? stateBlockBytes(meta) : sealed([], number: block)
