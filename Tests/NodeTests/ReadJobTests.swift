@@ -49,6 +49,29 @@ import Watch
         #expect(try member.node.store.recordCount(.key) == 10 && member.node.store.openViewCount == 1)
     }
 
+    /// A commit copies each page from which it removes a record, and only later commits reuse the old pages.
+    @Test(arguments: [1000, 4000]) func aCompactionWaitsForASlowDisk(recordCount: Int) throws {
+        let member = try member {
+            ($0.commitByteCount, $0.compactionBatchCount, $0.compactionPauseNanoseconds) = (400_000, 50, 0)
+        }
+        for number in 0..<recordCount {
+            member.put(number % 4 == 0 ? "replaced" : "kept\(number)", Bytes(repeating: 1, count: 500))
+            if number % 100 == 99 { member.commit() }
+        }
+        let mvcc = member.node.mvcc
+        let request = member.compact(mvcc.currentRevision, physical: true)
+        member.runLog()
+        for _ in 0..<200 { member.pump() }
+        #expect((291..<350).contains(mvcc.counts.compactedRecordCount))
+        #expect(member.node.nanosecondsToNextWork(max: 1) == 1)
+        // No time passes, so the compaction itself must start the commits.
+        for _ in 0..<200 {
+            member.settle()
+            member.pump()
+        }
+        #expect(member.hasResponse(request) && mvcc.counts.compactedRecordCount == 289 + recordCount / 4)
+    }
+
     /// One commit for all removals would copy most pages of the file.
     @Test func aStartDoesNotFinishQueuedCompactionsAtOnce() throws {
         let member = try member { _ in }

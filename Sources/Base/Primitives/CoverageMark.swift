@@ -107,6 +107,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case nodeCompactionWaited
     /// A backlog of compactions was advanced between two entries.
     case nodeCompactionKeptPace
+    /// A compaction paused until its removals were committed.
+    case nodeCompactionAwaitedCommit
     /// Requests were rejected, because applying entries or committing to the backend lagged too far behind.
     case nodeTooManyRequests
     /// Committed entries waited, because the uncommitted changes of the backend used too much memory.

@@ -101,6 +101,7 @@ extension MVCCStore {
     package func remove(_ batch: CompactionBatch) -> Int {
         for key in batch.deletedKeys { store.delete(.key, key: key) }
         counts.compactedRecordCount &+= UInt64(batch.deletedKeys.count)
+        if !batch.deletedKeys.isEmpty { counts.compactionCopyByteCount &+= UInt64(batch.keptByteCount) }
         if let next = batch.next {
             reached(.mvccCompactionInSlices)
             compactions[0].recordPosition = next
@@ -206,7 +207,7 @@ package struct CompactionScan: Sendable {
             let isKept =
                 index.find(record.name(in: value))?.kept(compactingAt: job.revision)?.revision == record.revision
             batch.hasher.add(record, key: key, value: value) { isKept }
-            if !isKept { batch.deletedKeys.append(Bytes(copying: key)) }
+            if isKept { batch.keptByteCount += value.byteCount } else { batch.deletedKeys.append(Bytes(copying: key)) }
             batch.recordCount += 1
             byteCount += value.byteCount
             if batch.recordCount == maxRecordCount || byteCount >= maxByteCount {
@@ -225,6 +226,8 @@ package struct CompactionBatch: Sendable {
     var deletedKeys: [Bytes] = []
     /// Number of records read.
     var recordCount = 0
+    /// Total size of the records that remain.
+    var keptByteCount = 0
     /// The key at which the next scan starts; nil after the last record.
     var next: Bytes?
 }

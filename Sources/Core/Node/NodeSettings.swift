@@ -164,6 +164,9 @@ package struct NodeSettings: Sendable {
     /// Rejecting proposals would not suffice: a put of five bytes with `ignore_value` can write a megabyte.
     var maxUncommittedByteCount: Int { maxFrozenTableCount * commitByteCount }
 
+    /// A compaction waits for a commit once that may have to copy this many bytes.
+    var maxCompactionCopyByteCount: Int { max(1, commitByteCount / 8) }
+
     /// `--election-timeout` in ticks.
     var electionTickCount: Int {
         let ticks = electionTimeoutNanoseconds / max(1, heartbeatIntervalNanoseconds)

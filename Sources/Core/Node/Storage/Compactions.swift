@@ -34,6 +34,10 @@ final class Compactions: Component {
     private var remainingBatchCount: Int
     private var scan = Scan.idle
     private var pace: CompactionPace
+    /// The bytes that commits may have to copy for the removals since `awaitedFreezeCount`.
+    private var copyByteCount = 0
+    /// Number of freezes that must be committed before the next slice.
+    private var awaitedFreezeCount = 0
 
     /// Maximum numbers of records and bytes that a job reads. The loop thread removes these records in about 0.3 ms.
     private static let jobRecordCount = 1000
@@ -60,7 +64,9 @@ final class Compactions: Component {
 
     func cancel(_ token: RequestToken) { results[token] = nil }
 
-    private var canCompact: Bool { state.mvcc.hasPendingCompaction && scan == .idle }
+    private var canCompact: Bool {
+        state.mvcc.hasPendingCompaction && scan == .idle && backend.isCommitted(freezeCount: awaitedFreezeCount)
+    }
 
     var nextDeadline: UInt64 {
         min(autoCompactor?.nextDeadline ?? .max, canCompact ? nextSlice : .max)
@@ -68,7 +74,9 @@ final class Compactions: Component {
 
     func step() {
         proposeAutomaticCompaction()
-        if canCompact, state.now >= nextSlice { compact() }
+        if canCompact, state.now >= nextSlice {
+            if copyByteCount < state.settings.maxCompactionCopyByteCount { compact() } else { awaitCommit() }
+        }
         completeRequests()
     }
 
@@ -104,6 +112,14 @@ final class Compactions: Component {
         state.emit(.read(.compaction(job)))
     }
 
+    /// A commit copies each page from which it removes a record, and only later commits can reuse the old pages. A
+    /// compaction that is faster than the disk could therefore almost double the file.
+    private func awaitCommit() {
+        reached(.nodeCompactionAwaitedCommit)
+        awaitedFreezeCount = backend.freeze()
+        copyByteCount = 0
+    }
+
     /// Advances a backlog of compactions after an entry was applied.
     func keepPace(with entry: RaftEntry) {
         let mvcc = state.mvcc
@@ -126,11 +142,12 @@ final class Compactions: Component {
         let mvcc = state.mvcc
         do throws(MVCCError) {
             let start = state.measurements.stopwatch()
-            let (isOfIndex, compactionCount) = (mvcc.compactsIndexNext, mvcc.counts.compactionCount)
+            let (isOfIndex, before) = (mvcc.compactsIndexNext, mvcc.counts)
             let visitedCount = try slice()
             remainingBatchCount -= max(1, visitedCount)
+            copyByteCount += Int(mvcc.counts.compactionCopyByteCount &- before.compactionCopyByteCount)
             state.measurements.compactionStepped(
-                ofIndex: isOfIndex, isLast: mvcc.counts.compactionCount != compactionCount, since: start)
+                ofIndex: isOfIndex, isLast: mvcc.counts.compactionCount != before.compactionCount, since: start)
         } catch {
             return state.stop(.mvcc(error))
         }
@@ -154,6 +171,7 @@ final class Compactions: Component {
     func storeReplaced() {
         if scan == .running { scan = .outdated }
         nextSlice = state.now
+        awaitedFreezeCount = 0
         remainingBatchCount = state.settings.compactionBatchCount
     }
 }
