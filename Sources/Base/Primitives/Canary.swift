@@ -137,6 +137,8 @@
     case waitingRevocationsIgnored
     /// A client receives a lock although another one has it.
     case locksShared
+    /// A call that is cancelled during its put deletes its key, with which another call may own the lock.
+    case cancellationUnlocks
 
     // MARK: Users
 

@@ -89,11 +89,20 @@ import Testing
         #expect(try member.lockKey(call) == "l/" + String(lease, radix: 16))
     }
 
-    @Test func aCallCancelledBeforeItsKeyExistsLeavesNoKey() throws {
-        let call = member.lock("l", lease: 1)
-        member.cancel(call)
-        let withoutLease = member.lock("l", lease: 0)
-        member.cancel(withoutLease)
+    @Test(arguments: [false, true], [false, true])
+    func aRetryKeepsTheKeyOfACallThatWasCancelledDuringItsPut(isCampaign: Bool, mustWait: Bool) throws {
+        func call() -> CallID { isCampaign ? member.campaign("l", lease: 1, "") : member.lock("l", lease: 1) }
+        if mustWait { try member.put("l/2") }
+        member.cancel(call())
+        let retry = call()
+        member.settle()
+        member.unlock("l/2")
+        #expect(member.result(retry) != nil && member.error(retry) == nil)
+        #expect(try member.keys("l").map(\.key.text) == ["l/1"])
+    }
+
+    @Test func aCallThatIsCancelledBeforeItsPutChangesNoKey() throws {
+        member.cancel(member.lock("l", lease: 0))
         member.settle()
         try member.expectNothingLeft()
         // If a client cancels a second request for a lock that it owns, it keeps the lock.

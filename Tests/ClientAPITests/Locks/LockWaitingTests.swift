@@ -52,6 +52,9 @@ import Testing
         member.isReadingStalled = false
         member.settle()
         #expect(member.readJobCount == 1)
+        // The first client may already have repeated its call.
+        #expect(try member.keys(name).map(\.lease) == [1])
+        try member.revoke(1)
         try member.expectNothingLeft()
     }
 
@@ -130,8 +133,11 @@ import Testing
             case 0 where !waiting.isEmpty:
                 let removed = waiting.remove(at: Int.random(in: 0..<waiting.count, using: &entropy))
                 if member.result(removed.call) == nil {
+                    let isWaiting = try member.keys("m").contains { $0.lease == removed.lease }
                     member.cancel(removed.call)
                     member.settle()
+                    // The client cannot know the result of a cancelled put.
+                    if !isWaiting { try member.revoke(removed.lease) }
                 } else {
                     member.unlock("m/" + String(removed.lease, radix: 16))
                 }

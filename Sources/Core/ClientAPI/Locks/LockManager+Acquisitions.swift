@@ -43,7 +43,6 @@ extension LockManager {
                 token)
         case .updatingValue:
             guard try decodeApplied(TxnResponse.self, response.body).succeeded else { throw .notLeaderOfElection }
-            if acquisition.isCancelled { throw .canceled }
             readQueue(acquisition, token)
         case .readingQueue:
             try queueRead(&acquisition, token, decode(TxnResponse.self, response.body), revision: response.revision)
@@ -71,9 +70,6 @@ extension LockManager {
             }
             acquisition.createRevision = own.createRevision
         }
-        acquisition.hasCreatedKey = response.succeeded
-        update(token, .acquiring(acquisition))
-        if acquisition.isCancelled { throw .canceled }
         guard !response.succeeded, acquisition.purpose != .lock else { return readQueue(acquisition, token) }
         acquisition.step = .comparingValue
         update(token, .acquiring(acquisition))
@@ -87,9 +83,10 @@ extension LockManager {
         var acquisition = acquisition
         acquisition.step = .readingQueue
         update(token, .acquiring(acquisition))
+        // The first read follows the call's own entry. It needs no leader, whose loss would fail an owner's call.
         node.reads.readOnlyTxn(
             LockRequests.readQueue(acquisition.prefix, before: acquisition.createRevision, own: acquisition.key),
-            isSerializable: false, from: sender(token), token)
+            isSerializable: !acquisition.hasWaited, from: sender(token), token)
     }
 
     /// Processes the response to `readQueue`: responds to the client if it is the first one, or waits for the client
@@ -155,30 +152,24 @@ extension LockManager {
 
     // MARK: Cancellation
 
-    /// Cancels an acquisition, and deletes its key.
-    ///
-    /// - Returns: False if the key is still being written. The call then continues without its client, and deletes the
-    ///   key once it exists.
-    func cancel(_ acquisition: Acquisition, _ token: RequestToken) -> Bool {
-        switch acquisition.step {
-        case .puttingKey, .updatingValue:
-            var acquisition = acquisition
-            acquisition.isCancelled = true
-            update(token, .acquiring(acquisition))
-            return false
-        case .grantingLease, .comparingValue, .readingQueue: break
-        case .watchingPredecessor: node.watches.close(token)
-        }
-        deleteKey(of: acquisition, from: sender(token))
-        return true
-    }
-
     /// Deletes the key of a client that no longer waits. The result is ignored, because the key is deleted at the
     /// latest when its lease expires.
-    func deleteKey(of acquisition: Acquisition, from sender: Sender) {
-        // With an existing key, the client may already own the lock.
-        guard acquisition.hasCreatedKey || acquisition.hasWaited else { return }
-        let txn = LockRequests.delete(acquisition.key, createRevision: acquisition.createRevision)
+    ///
+    /// Calls with the same lease share their key, and a retry can overtake the deletion. As in etcd, the key therefore
+    /// remains if the call ends during its put, or if the client need not wait.
+    func leaveQueue(_ acquisition: Acquisition, from sender: Sender) {
+        let txn: TxnRequest
+        switch acquisition.step {
+        case .puttingKey where Canary.cancellationUnlocks.isChosen:
+            txn = LockRequests.deleteUnlessOldest(acquisition.key, createRevision: .max, in: acquisition.prefix)
+        case .grantingLease, .puttingKey:
+            return
+        case .readingQueue where acquisition.hasWaited, .watchingPredecessor:
+            txn = LockRequests.delete(acquisition.key, createRevision: acquisition.createRevision)
+        case .comparingValue, .updatingValue, .readingQueue:
+            txn = LockRequests.deleteUnlessOldest(
+                acquisition.key, createRevision: acquisition.createRevision, in: acquisition.prefix)
+        }
         var proposal = Proposal(.txn, txn)
         proposal.isCleanup = true
         node.clientProposals.propose(.txn(txn), as: proposal, from: sender, nextToken())

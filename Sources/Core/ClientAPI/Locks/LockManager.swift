@@ -27,8 +27,7 @@ final class LockManager {
     private let identify: (RequestToken) -> Sender
     /// The calls in progress, by the token of their requests to the node.
     private var calls: [RequestToken: LockCall] = [:]
-    /// The tokens of the requests to the node, by the client's token. Cancelled calls that still write their key have
-    /// none.
+    /// The tokens of the requests to the node, by the client's token.
     private var tokens: [RequestToken: RequestToken] = [:]
     private var effects: [Effect] = []
     private var nextTokenNumber: UInt64 = 1
@@ -78,15 +77,10 @@ final class LockManager {
 
     /// Cancels a client's call, and deletes the key that waits for a lock or leadership.
     func cancel(_ caller: RequestToken) {
-        guard !tokens.isEmpty, let token = tokens.removeValue(forKey: caller), let call = calls[token] else { return }
-        switch call.progress {
-        case .acquiring(let acquisition):
-            guard cancel(acquisition, token) else { return }
-        case .observing: node.watches.close(token)
-        default: break
-        }
+        guard !tokens.isEmpty, let token = tokens[caller] else { return }
+        let sender = sender(token)
+        if let call = remove(token) { cleanUp(call, from: sender, token) }
         node.cancel(token)
-        calls[token] = nil
     }
 
     /// Ends all calls with an error before the member shuts down.
@@ -125,8 +119,6 @@ final class LockManager {
     /// request, because authentication may have been enabled, or the client's token may have become invalid.
     func sender(_ token: RequestToken) -> Sender {
         guard let call = calls[token] else { return .anonymous }
-        // The client of a cancelled call has no metadata any more.
-        guard tokens[call.caller] == token else { return call.sender }
         let sender = identify(call.caller)
         if sender != .invalidToken { calls[token]?.sender = sender }
         return sender
@@ -158,19 +150,16 @@ final class LockManager {
         effects.append(.respond(call.caller, .success(EncodedResponse(revision: revision, body: body))))
     }
 
-    /// Ends a call with an error, and deletes its key if there is one.
+    /// Ends a call with an error, and deletes the key that waits for a lock or leadership.
     func fail(_ token: RequestToken, _ error: EtcdError) {
         guard let call = remove(token) else { return }
-        switch call.progress {
-        case .acquiring(let acquisition):
-            deleteKey(of: acquisition, from: call.sender)
-            node.watches.close(token)
-            if acquisition.isCancelled { return }
-        case .observing:
-            node.watches.close(token)
-        default: break
-        }
+        cleanUp(call, from: call.sender, token)
         reject(call.caller, error)
+    }
+
+    private func cleanUp(_ call: LockCall, from sender: Sender, _ token: RequestToken) {
+        node.watches.close(token)
+        if case .acquiring(let acquisition) = call.progress { leaveQueue(acquisition, from: sender) }
     }
 
     /// Sends an error to a client whose call is not, or no longer, in progress.
@@ -180,7 +169,7 @@ final class LockManager {
 
     private func remove(_ token: RequestToken) -> LockCall? {
         guard let call = calls.removeValue(forKey: token) else { return nil }
-        if tokens[call.caller] == token { tokens[call.caller] = nil }
+        tokens[call.caller] = nil
         return call
     }
 

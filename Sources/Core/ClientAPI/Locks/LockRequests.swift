@@ -42,6 +42,12 @@ enum LockRequests {
         return operation(.put(request))
     }
 
+    private static func delete(_ key: Bytes) -> RequestOp {
+        var request = DeleteRangeRequest()
+        request.key = key
+        return operation(.deleteRange(request))
+    }
+
     /// Reads a key without its value, which can be long.
     private static func getKey(_ key: Bytes) -> RequestOp {
         var request = get(key)
@@ -79,11 +85,20 @@ enum LockRequests {
 
     /// Deletes a key if it still has the given create revision.
     static func delete(_ key: Bytes, createRevision: Int64) -> TxnRequest {
-        var request = DeleteRangeRequest()
-        request.key = key
         var txn = TxnRequest()
         txn.compare = [compare(key, createRevision: createRevision)]
-        txn.success = [operation(.deleteRange(request))]
+        txn.success = [delete(key)]
+        return txn
+    }
+
+    /// Deletes a key if another key with the prefix was created before `createRevision`.
+    static func deleteUnlessOldest(_ key: Bytes, createRevision: Int64, in prefix: Bytes) -> TxnRequest {
+        var noneIsOlder = compare(prefix, createRevision: createRevision - 1)
+        noneIsOlder.rangeEnd = end(of: prefix)
+        noneIsOlder.result = .greater
+        var txn = TxnRequest()
+        txn.compare = [noneIsOlder]
+        txn.failure = [delete(key)]
         return txn
     }
 
@@ -198,10 +213,6 @@ struct Acquisition {
     var entryRevision: Int64 = 0
     /// True if another client was first.
     var hasWaited = false
-    /// False if an earlier call with the same lease has put the key.
-    var hasCreatedKey = false
-    /// True if the client cancelled the call while its key was being written. The key is then deleted once it exists.
-    var isCancelled = false
 
     /// The value of the client's key.
     var value: Bytes { if case .campaign(_, let value) = purpose { value } else { [] } }

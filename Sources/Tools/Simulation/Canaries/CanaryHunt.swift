@@ -101,7 +101,7 @@ package struct CanaryHunt: Sendable {
             case .leaseKeysOutdated: Self(.cluster, 60, "leases=8,\(Self.slowFollowers)")
             case .expiredLeaseRenewed: Self(.cluster, 30, "leases=100,clients=10,sync-nanoseconds=30000000")
             case .leaseCheckpointLost: Self(.cluster, 30, "leases=60,faults.crash=60")
-            case .locksShared: Self(.cluster, 10, "locks=8")
+            case .locksShared, .cancellationUnlocks: Self(.cluster, 10, "locks=8")
             case .permissionsOutdated, .authRevisionIgnored: Self(.cluster, 10, "user-requests=1000")
             case .snapshotAheadOfStore: Self(.member, 60, Self.smallLogs)
             case .snapshotWithoutState: Self(.member, 30, Self.smallLogs)

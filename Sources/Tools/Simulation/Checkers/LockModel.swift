@@ -10,6 +10,8 @@ struct LockModel {
         var createRevision: Int64
         /// The last revision at which the key was the oldest; `.max` if it still is.
         var lastRevision = Int64.max
+        /// True if there was an older key when this one was created.
+        var hasWaited: Bool
     }
 
     /// The common prefix of all names of locks and elections.
@@ -31,12 +33,20 @@ struct LockModel {
             let owner = queues[name]?.first
             if previous == owner?.key, previous != key { continue }
             if let previous { owners[previous]?.lastRevision = revision - 1 }
-            if let owner { owners[owner.key] = Ownership(createRevision: owner.createRevision) }
+            guard let owner else { continue }
+            owners[owner.key] = Ownership(
+                createRevision: owner.createRevision, hasWaited: owner.createRevision < revision)
         }
     }
 
     /// Returns whether the client with this key owned its lock at this revision or later.
     func wasOwner(_ key: Bytes, since revision: Int64) -> Bool {
         owners[key].map { $0.lastRevision >= revision } ?? false
+    }
+
+    /// Returns the create revision of an existing key that has always been the oldest; nil for other keys.
+    func createRevision(ofUncontended key: Bytes) -> Int64? {
+        guard let owner = owners[key], owner.lastRevision == .max, !owner.hasWaited else { return nil }
+        return owner.createRevision
     }
 }

@@ -8,6 +8,14 @@ internal import SimulatedPlatform
 ///
 /// A response that names an owner is compared with `LockModel`.
 struct LockClients {
+    typealias Request = (method: EtcdMethod, message: any EtcdMessage)
+
+    /// A client with a short timeout, which cancels its call and repeats it.
+    private enum Retry {
+        case cancelling(CallNumber, Request)
+        case repeating(Request)
+    }
+
     /// A call without a response.
     private struct Call {
         let number: CallNumber
@@ -23,6 +31,9 @@ struct LockClients {
     private var calls: [Call] = []
     private var locks: [Bytes] = []
     private var leaders: [LeaderKey] = []
+    /// The create revisions of the keys whose clients have called Resign.
+    private var resigned: Set<Int64> = []
+    private var retry: Retry?
     private(set) var model = LockModel()
     /// Number of times that a client acquired a lock or became leader.
     private(set) var acquisitionCount = 0
@@ -35,10 +46,14 @@ struct LockClients {
     /// True if a client waits for a lock, for leadership, or for the response to another unary call.
     var isWaiting: Bool { calls.contains { $0.method != .observe } }
 
+    /// True if the next step should follow while a member still writes the key of the last call.
+    var isRetrying: Bool { retry != nil }
+
     // MARK: Requests
 
     /// Returns the next call; nil if there is none now.
-    mutating func next(_ leases: [LeaseID]) -> (method: EtcdMethod, message: any EtcdMessage)? {
+    mutating func next(_ leases: [LeaseID]) -> Request? {
+        if case .repeating(let request) = exchange(&retry, with: nil) { return request }
         guard calls.count < maxCallCount else { return nil }
         let name = LockModel.namePrefix + Bytes(text: "\(entropy.below(3))")
         switch entropy.below(10) {
@@ -62,7 +77,9 @@ struct LockClients {
         case 7:
             guard !leaders.isEmpty else { return nil }
             var request = ResignRequest()
-            request.leader = leaders.remove(at: entropy.below(leaders.count))
+            let leader = leaders.remove(at: entropy.below(leaders.count))
+            request.leader = leader
+            resigned.insert(leader.rev)
             return (.resign, request)
         default:
             guard !locks.isEmpty else { return nil }
@@ -80,12 +97,17 @@ struct LockClients {
 
     private mutating func value() -> Bytes { Bytes(text: "\(entropy.below(3))") }
 
-    mutating func started(_ method: EtcdMethod, _ number: CallNumber, at host: Int, revision: Int64) {
-        calls.append(Call(number: number, host: host, method: method, revision: revision))
+    mutating func started(_ request: Request, _ number: CallNumber, at host: Int, revision: Int64) {
+        calls.append(Call(number: number, host: host, method: request.method, revision: revision))
+        if [.lock, .campaign].contains(request.method), entropy.below(5) == 0 { retry = .cancelling(number, request) }
     }
 
     /// Selects a call that its client cancels; nil for none.
     mutating func cancelled() -> (number: CallNumber, host: Int)? {
+        if case .cancelling(let number, let request) = retry {
+            retry = .repeating(request)
+            return calls.firstIndex { $0.number == number }.map { (number, calls.remove(at: $0).host) }
+        }
         guard !calls.isEmpty, entropy.below(10) == 0 else { return nil }
         let call = calls.remove(at: entropy.below(calls.count))
         return (call.number, call.host)
@@ -104,8 +126,18 @@ struct LockClients {
 
     func isAwaited(_ number: CallNumber) -> Bool { calls.contains { $0.number == number } }
 
-    /// Records the changes of a revision.
-    mutating func changed(_ changes: [(key: Bytes, record: KeyValue?)], at revision: Int64) {
+    /// Records the changes of a revision, and checks that no member has released a lock for which nobody had to wait.
+    mutating func changed(
+        _ changes: [(key: Bytes, record: KeyValue?)], at revision: Int64, by operation: RaftOperation
+    ) throws(SimulationFailure) {
+        if case .txn(let txn) = operation, txn.compare.first?.key.starts(with: LockModel.namePrefix) == true {
+            for (key, record) in changes where record == nil {
+                guard let created = model.createRevision(ofUncontended: key), !resigned.contains(created) else {
+                    continue
+                }
+                throw SimulationFailure("revision \(revision) deletes \(key.text), whose owner has not released it")
+            }
+        }
         model.changed(changes, at: revision)
     }
 

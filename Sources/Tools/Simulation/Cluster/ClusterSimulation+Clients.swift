@@ -337,7 +337,8 @@ extension ClusterSimulation {
 extension ClusterSimulation {
     /// Lets a client start or cancel a call.
     func useLocks() throws(SimulationFailure) {
-        nextLockTime = now + UInt64(1 + choices.below(20)) * 30_000_000
+        let stepCount = UInt64(1 + choices.below(20))
+        defer { nextLockTime = now + stepCount * (locks.isRetrying && !usableHosts.isEmpty ? 200_000 : 30_000_000) }
         if let call = locks.cancelled() {
             // A paused process notices the end of the connection when it continues.
             guard !hosts[call.host].isPaused(at: now), let member = hosts[call.host].member else { return }
@@ -352,7 +353,7 @@ extension ClusterSimulation {
         guard let member = hosts[index].member else { return }
         let number = takeToken()
         trace.add("lock", [now, number.rawValue], "\(number.rawValue) \(hosts[index].name) \(call)")
-        locks.started(call.method, number, at: index, revision: committed.model.revision)
+        locks.started(call, number, at: index, revision: committed.model.revision)
         hosts[index].wake(now: now)
         member.call(call.method, call.message, number)
         try drain(index)

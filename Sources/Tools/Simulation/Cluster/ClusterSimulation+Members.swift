@@ -151,7 +151,7 @@ extension ClusterSimulation {
             guard news.hasChanges else { continue }
             let model = committed.model
             try clients.changed(by: operation, model, now: now)
-            locks.changed(model.changes(at: model.revision), at: model.revision)
+            try locks.changed(model.changes(at: model.revision), at: model.revision, by: operation)
             for number in watches.indices { watches[number].clients.note(committed.model) }
         }
         // At the end of a run, one member has a wrong value on purpose, which the members must detect themselves. If a
