@@ -295,6 +295,28 @@ import Testing
         }
     }
 
+    @Test func aClientThatMayNotReadTheQueueOfALockLeavesNoKey() throws {
+        var settings = EtcdServicesSettings()
+        settings.acceptsCommonNames = true
+        try TestMember.with(services: settings) { member in
+            try member.grant(1)
+            try #require(member.client as? TestTransport).commonName = Bytes(text: "root")
+            try member.enableAuthentication()
+            var grant = AuthRoleGrantPermissionRequest()
+            (grant.name, grant.perm) = (Bytes(text: "reader"), AuthPermission())
+            grant.perm?.key = Bytes(text: "z/1")
+            grant.perm?.permType = .readWrite
+            try #require(try member.error("Auth/RoleGrantPermission", grant, []) == nil)
+            var request = LockRequest()
+            (request.name, request.lease) = (Bytes(text: "z"), 1)
+            let call = member.client.startUnary(
+                "/v3lockpb.Lock/Lock", message: request.encoded(), metadata: try member.metadata(of: "reader"))
+            member.settle()
+            #expect(member.error(call) == EtcdError.permissionDenied.message)
+            try member.expectNothingLeft("z")
+        }
+    }
+
     @Test func signedTokensExpire() throws {
         let signer = TokenSigner(key: ReadableTokenKey(), lifetimeSeconds: 300)
         try TestMember.with(tokenSigner: signer) { member in

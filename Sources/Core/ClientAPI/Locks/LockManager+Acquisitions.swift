@@ -55,7 +55,10 @@ extension LockManager {
         var acquisition = acquisition
         acquisition.step = .puttingKey
         update(token, .acquiring(acquisition))
-        propose(valid: LockRequests.putIfMissing(acquisition.key, acquisition.value, acquisition.lease), token)
+        var txn = LockRequests.putIfMissing(acquisition.key, acquisition.value, acquisition.lease)
+        // Both branches need permissions. As in etcd, a client that may not read the queue of a lock then puts no key.
+        if acquisition.purpose == .lock { txn.failure.append(LockRequests.count(acquisition.prefix)) }
+        propose(valid: txn, token)
     }
 
     /// Processes the response to `putKey`: the key was put, or already existed.

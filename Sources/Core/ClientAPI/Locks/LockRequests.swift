@@ -64,6 +64,14 @@ enum LockRequests {
         return txn
     }
 
+    /// Counts the keys with a prefix.
+    static func count(_ prefix: Bytes) -> RequestOp {
+        var request = get(prefix)
+        request.rangeEnd = end(of: prefix)
+        request.countOnly = true
+        return operation(.range(request))
+    }
+
     /// Compares the value of a key.
     static func compareValue(_ key: Bytes, _ value: Bytes) -> TxnRequest {
         var compare = Compare()
