@@ -201,6 +201,13 @@ import Testing
         #expect(node.clusterVersion == EtcdVersion(major: 3, minor: 6))
     }
 
+    @Test func aMemberDoesNotJoinMoreLearnersThanItPermits() {
+        var cluster = running()
+        cluster.members?.members[1].isLearner = true
+        let text = failure(member(Self.three, isExisting: true), cluster)
+        #expect(text?.hasPrefix("membership: too many learner members in cluster") == true)
+    }
+
     @Test func clustersThatRejectTheMember() {
         let existing = member(Self.three, isExisting: true)
         #expect(

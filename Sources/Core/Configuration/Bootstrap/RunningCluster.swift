@@ -96,6 +96,9 @@ struct RunningCluster {
                     + "cluster and add it anew")
         }
         node.clusterVersion = try checkVersions(members.filter { $0.id != own.id }, node.etcdVersion)
+        guard members.count(where: \.isLearner) <= node.maxLearnerCount else {
+            throw BootstrapError("membership: too many learner members in cluster; use the others' --max-learners")
+        }
         node.clusterStart = .join(found.id, members)
     }
 
