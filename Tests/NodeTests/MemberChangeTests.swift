@@ -218,4 +218,32 @@ import Testing
         #expect(rejection(again, early) == .memberNotFound)
         #expect(again.node.state.raft.configuration.learners.count == 1)
     }
+
+    @Test func theLimitOfLearnersIsThatOfTheProposer() throws {
+        var settings = TestCluster.settings
+        settings.maxLearnerCount = 3
+        settings.isReconfigurationStrict = false
+        let cluster = try TestCluster.ready(settings: settings)
+        let id = try cluster.followers()[0].node.memberID
+        cluster.crash(id)
+        cluster.ownSettings[id] = TestCluster.settings
+        try cluster.start(id)
+        for port in 1...4 { _ = add(try cluster.theLeader(), ["http://a:\(port)"]) }
+        cluster.advance(milliseconds: 1000)
+        #expect(cluster.members.values.map(\.node.state.raft.configuration.learners.count) == [3, 3, 3])
+    }
+
+    /// The member has rejected an addition that the others have applied, and could use too small a quorum.
+    @Test func theStartOfAnUnknownMemberStopsThisOne() throws {
+        let member = try TestMember.ready()
+        var request = ClusterMemberAttrSetRequest()
+        request.memberID = 7
+        request.memberAttributes = MembershipAttributes()
+        _ = member.propose(Proposal(.clusterMemberAttrSet, request))
+        member.settle()
+        #expect("\(member.stops)".contains("--max-learners"))
+        let restarted = try TestMember(disk: member.crashed())
+        restarted.settle()
+        #expect(restarted.stops.count == 1 && restarted.readyCount == 0)
+    }
 }

@@ -48,8 +48,8 @@ final class TestCluster {
     var snapshotsInTransfer: [(sender: MemberID, transfer: TestMember.Transfer)] = []
     /// Members whose clocks do not advance, and which receive no messages.
     var paused: Set<MemberID> = []
-    /// Settings of members that joined later.
-    private var ownSettings: [MemberID: NodeSettings] = [:]
+    /// Settings of members that joined later, or have other flags.
+    var ownSettings: [MemberID: NodeSettings] = [:]
     /// Versions that members report instead of their own.
     var versions: [MemberID: String] = [:]
     /// Pending version requests, if a test responds to them itself; otherwise nil.

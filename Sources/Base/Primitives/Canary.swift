@@ -53,6 +53,8 @@
     /// Raft's configuration is not stored together with the entry that changes it (rule 3; similar to etcd 11651, where
     /// this happened to permissions).
     case configurationNotStored
+    /// Each member applies the addition of a learner with its own `--max-learners`, as in etcd.
+    case learnerLimitsDiffer
     /// The last voter confirms a removal before its commit index is synced, and could not lead after a restart.
     case removalConfirmedEarly
     /// The meta page is written before the pages that it refers to are synced (similar to etcd 14685, where this

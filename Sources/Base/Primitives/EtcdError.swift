@@ -126,6 +126,8 @@ extension EtcdError {
     package static func malformedEntry(_ problem: String) -> EtcdError {
         EtcdError(.unknown, "etcdserver: rejected a malformed entry: \(problem)")
     }
+
+    package static let attributesOfUnknownMember = malformedEntry("attributes of an unknown member")
 }
 
 /// A gRPC status code.

@@ -1,7 +1,7 @@
 package import Auth
 package import EtcdMessages
 package import MVCC
-internal import Primitives
+package import Primitives
 package import Store
 
 /// Applies committed entries in order. The result is the replicated state, which is equal on all members.
@@ -76,6 +76,9 @@ package final class Applier {
             case .confChangeV2: applyConfChangeV2(entry.data ?? [])
             default: ApplyOutcome(result: .failure(.malformedEntry("an entry of unknown type")))
             }
+        if case .failure(.attributesOfUnknownMember) = outcome.result, settings.stopsAtUnknownMember {
+            throw .unknownMember(index)
+        }
         checkEffects(outcome, of: entry, earlierRevision: revision)
         store.recordApplied(index: index, term: Term(entry.term))
         return outcome
@@ -101,6 +104,8 @@ package struct ApplySettings: Sendable {
     package var minLeaseTTLSeconds: Int64 = 2
     /// Maximum number of learners (`--max-learners`).
     package var maxLearnerCount = 1
+    /// Enables `ApplyError.unknownMember`. Offline tools have no quorum to protect.
+    package var stopsAtUnknownMember = false
 
     /// True if lease checkpoints survive a restart even if the cluster version is below 3.6 (feature gate
     /// `LeaseCheckpointPersist`).
@@ -122,6 +127,9 @@ package enum ApplyError: Error, Equatable, CustomStringConvertible {
     case store(StoreError)
     /// A client of an etcd 3.5 member used the v2 API. What it wrote exists only there, and would be lost here.
     case clientV2Request
+    /// The entry publishes a member whose addition was rejected here. With fewer voters than the cluster, this member
+    /// could acknowledge writes without a quorum. etcd panics (v3.6 `membership/cluster.go`, `UpdateAttributes`).
+    case unknownMember(LogIndex)
 
     package var description: String {
         switch self {
@@ -129,6 +137,9 @@ package enum ApplyError: Error, Equatable, CustomStringConvertible {
         case .clientV2Request:
             "detected disallowed v2 WAL for stage --v2-deprecation=write-only: the log contains a client request of the "
                 + "v2 API; --v2-deprecation=write-only-skip-check discards it"
+        case .unknownMember(let index):
+            "failed to update; member unknown: entry \(index) starts a member that this one has not accepted; remove "
+                + "this member from the cluster, and add it again with the highest --max-learners that the cluster has used"
         }
     }
 }

@@ -48,7 +48,7 @@ extension Cluster {
         switch change.type {
         case .addNode, .addLearnerNode:
             let context = try ConfChangeContext(decoding: change.context ?? [])
-            let effect = context.isPromote ? try promotion(of: id) : try addition(of: context.member, change.type)
+            let effect = context.isPromote ? try promotion(of: id) : try addition(context, change.type)
             guard context.member.id == id else { throw .malformedEntry("a configuration change of two members") }
             return effect
         case .removeNode:
@@ -74,11 +74,13 @@ extension Cluster {
         return .put(member)
     }
 
-    private func addition(of new: ClusterMember, _ type: ConfChangeType) throws(EtcdError) -> Effect {
+    private func addition(_ context: ConfChangeContext, _ type: ConfChangeType) throws(EtcdError) -> Effect {
+        let new = context.member
         guard new.id != .none else { throw .malformedEntry("a member without an id") }
         guard member(new.id) == nil else { throw .memberExist }
         try checkURLsAreFree(new.peerURLs, except: nil)
-        if new.isLearner, type == .addLearnerNode, members.filter(\.isLearner).count >= maxLearnerCount {
+        let limit = (Canary.learnerLimitsDiffer.isChosen ? nil : context.maxLearnerCount) ?? maxLearnerCount
+        if new.isLearner, type == .addLearnerNode, members.count(where: \.isLearner) >= limit {
             throw .tooManyLearners
         }
         return .put(new)
@@ -97,10 +99,14 @@ extension Cluster {
 package struct ConfChangeContext: Equatable, Sendable {
     package var member: ClusterMember
     package var isPromote: Bool
+    /// The proposer's `--max-learners`, so that members with different flags reach the same result. etcd neither writes
+    /// nor reads it.
+    var maxLearnerCount: Int?
 
-    package init(member: ClusterMember, isPromote: Bool = false) {
+    package init(member: ClusterMember, isPromote: Bool = false, maxLearnerCount: Int? = nil) {
         self.member = member
         self.isPromote = isPromote
+        self.maxLearnerCount = maxLearnerCount
     }
 
     /// Decodes a context from untrusted data.
@@ -109,11 +115,13 @@ package struct ConfChangeContext: Equatable, Sendable {
             let isPromote = ClusterMember.read(json, "isPromote", \.boolValue, absent: false)
         else { throw .malformedEntry("a configuration change without its member") }
         self.init(member: member, isPromote: isPromote)
+        maxLearnerCount = json[field: "maxLearners"]?.uint64Value.map { Int(clamping: $0) }
     }
 
     package func encoded() -> Bytes {
         guard case .object(let fields) = member.json else { unreachable("a member is an object") }
-        return JSONValue.object(fields + [JSONMember("isPromote", .bool(isPromote))]).encoded()
+        let limit = maxLearnerCount.map { [JSONMember("maxLearners", .number(UInt64($0)))] } ?? []
+        return JSONValue.object(fields + [JSONMember("isPromote", .bool(isPromote))] + limit).encoded()
     }
 }
 

@@ -90,7 +90,7 @@ package final class Cluster {
         guard var member = member(id) else {
             // The member was removed before its attributes were applied.
             if isRemoved(id) { return }
-            throw .malformedEntry("attributes of an unknown member")
+            throw .attributesOfUnknownMember
         }
         member.name = name
         member.clientURLs = clientURLs

@@ -202,6 +202,10 @@ package final class MemberChanges: Component {
             current = .update(id, peerURLs: peerURLs, isLearner: state.applier.cluster.member(id)?.isLearner == true)
         }
         var change = current.confChange
+        if case .add(let member) = current, member.isLearner {
+            let context = ConfChangeContext(member: member, maxLearnerCount: state.settings.maxLearnerCount)
+            change.context = context.encoded()
+        }
         change.id = state.requestIDs.next()
         let data = change.encoded()
         guard data.count <= state.settings.maxRequestByteCount else { throw .requestTooLarge }

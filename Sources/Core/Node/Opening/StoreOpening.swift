@@ -41,6 +41,7 @@ struct StoreOpening {
         applySettings.quota = Quota(setting: settings.quotaByteCount)
         applySettings.quota.countsUsedSpace = settings.space.countsUsedSpace
         applySettings.maxLearnerCount = settings.maxLearnerCount
+        applySettings.stopsAtUnknownMember = true
         applySettings.minLeaseTTLSeconds = settings.minLeaseTTLSeconds
         applySettings.tokenLifetimeNanoseconds = settings.tokenLifetimeNanoseconds
         applySettings.tokenSigner = settings.tokenSigner

@@ -77,9 +77,10 @@ package struct CanaryHunt: Sendable {
                 Self(.member, 20)
             case .pausedEntriesSkipped, .logExceedsLimit, .pausedFollowersGrow: Self(.cluster, 10, Self.littleMemory)
             case .configurationNotStored: Self(.cluster, 20, "members=3,faults.change-members=100,faults.crash=60")
+            case .learnerLimitsDiffer: Self(.cluster, 40, "learners=3,change-bias=1,faults.change-members=200")
             case .removalConfirmedEarly: Self(.cluster, 20, "members=1,change-bias=2,faults.change-members=100")
             case .metaBeforePages: Self(.member, 40, "events-between-crashes=30,crashes=20")
-            case .storesOutdated: Self(.cluster, 10, Self.smallLogs)
+            case .storesOutdated, .segmentsRemovedEarly: Self(.cluster, 10, Self.smallLogs)
             case .revisionBackAfterCompaction: Self(.member, 40, "compactions=100,watches=0")
             case .deletionLostAtCompaction: Self(.member, 40, "compactions=40,watches=8,deletes=60")
             case .readIndexWithoutQuorum:
@@ -108,7 +109,6 @@ package struct CanaryHunt: Sendable {
             case .snapshotNameNotSynced: Self(.cluster, 5, Self.crashesAfterSnapshots)
             case .receivedFilesUnchecked: Self(.cluster, 10, Self.damagedSnapshots)
             case .replacedEntriesApplied: Self(.cluster, 20, "\(Self.manySnapshots),\(Self.lostStores)")
-            case .segmentsRemovedEarly: Self(.cluster, 10, Self.smallLogs)
             case .admissionKeepsCharges, .fullQueueRejectsAll, .spaceNeverCompacted, .spaceNeverDisarmed,
                 .responsesExceedBudget, .streamsExceedBudget, .unreadResponsesStay, .deletionsExceedLimit:
                 Self(.overload, 10)

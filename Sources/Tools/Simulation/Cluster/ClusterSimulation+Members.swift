@@ -26,8 +26,11 @@ extension ClusterSimulation {
         guard host.bootstrapped != nil else { return beginBootstrap(host) }
         trace.add("start", [now], host.name)
         if Canary.storesOutdated.isChosen { host.restoreStore(nodeSettings(of: host).storePath) }
+        var own = nodeSettings(of: host)
+        // Operators change this flag on one member at a time.
+        if host.id.rawValue % 3 == 0 { own.maxLearnerCount = 1 }
         do throws(NodeError) {
-            try host.start(nodeSettings(of: host), of: settings, now: now)
+            try host.start(own, of: settings, now: now)
         } catch {
             return try rejected(host, error)
         }
