@@ -76,12 +76,14 @@ package final class Applier {
             case .confChangeV2: applyConfChangeV2(entry.data ?? [])
             default: ApplyOutcome(result: .failure(.malformedEntry("an entry of unknown type")))
             }
-        if case .failure(.attributesOfUnknownMember) = outcome.result, settings.stopsAtUnknownMember {
-            throw .unknownMember(index)
-        }
+        if case .failure(let error) = outcome.result { try checkMemberIsKnown(error, at: index) }
         checkEffects(outcome, of: entry, earlierRevision: revision)
         store.recordApplied(index: index, term: Term(entry.term))
         return outcome
+    }
+
+    private func checkMemberIsKnown(_ rejection: EtcdError, at index: LogIndex) throws(ApplyError) {
+        if rejection == .attributesOfUnknownMember, settings.stopsAtUnknownMember { throw .unknownMember(index) }
     }
 
     private func checkEffects(_ outcome: ApplyOutcome, of entry: RaftEntry, earlierRevision: Int64) {
@@ -180,30 +182,30 @@ extension Applier {
     /// its effects. `MembershipImage` uses this to reconstruct the members. Rejected changes have no effect, as when
     /// the entry was first applied.
     ///
-    /// - Throws: `clientV2Request`, as `apply` does.
+    /// - Throws: `clientV2Request` and `unknownMember`, as `apply` does.
     package func applyMembershipAgain(_ entry: RaftEntry) throws(ApplyError) {
-        switch entry.type {
-        case .confChange: _ = applyConfChange(entry.data ?? [])
-        case .confChangeV2: _ = applyConfChangeV2(entry.data ?? [])
-        case .normal: try applyMembershipAgain(EntryRequest(entry.data ?? [], decoder))
-        default: break
+        if let change = ConfChange(entry) { return cluster.applyAgain(change) }
+        guard entry.type == .normal else { return }
+        let request = EntryRequest(entry.data ?? [], decoder)
+        if case .old(let old) = request, old.isFromClient, !settings.ignoresV2Data { throw .clientV2Request }
+        do throws(EtcdError) {
+            try applyMembershipAgain(request)
+        } catch {
+            try checkMemberIsKnown(error, at: LogIndex(entry.index))
         }
     }
 
-    private func applyMembershipAgain(_ request: EntryRequest) throws(ApplyError) {
+    private func applyMembershipAgain(_ request: EntryRequest) throws(EtcdError) {
         var outcome = ApplyOutcome()
         switch request {
         case .malformed: break
-        case .old(let request):
-            if request.isFromClient, !settings.ignoresV2Data { throw .clientV2Request }
-            try? applyOld(request, &outcome)
+        case .old(let request): try applyOld(request, &outcome)
         case .current(let request), .deep(let request, _):
-            if case .clusterVersionSet(let set) = request.operation { _ = try? cluster.setVersion(set.ver) }
+            if case .clusterVersionSet(let set) = request.operation { _ = try cluster.setVersion(set.ver) }
             guard case .clusterMemberAttrSet(let set) = request.operation, let attributes = set.memberAttributes else {
                 return
             }
-            try? cluster.setAttributes(
-                MemberID(set.memberID), name: attributes.name, clientURLs: attributes.clientURLs)
+            try cluster.setAttributes(MemberID(set.memberID), name: attributes.name, clientURLs: attributes.clientURLs)
         }
     }
 }

@@ -70,4 +70,46 @@ import Testing
         let restarted = try Cluster(store: store)
         #expect(restarted.members.allSatisfy { !$0.isLearner } && restarted.confState == state)
     }
+
+    /// Returns the entries of a cluster that adds two learners, and repeats the second addition after a promotion.
+    private func learnerEntries() -> [RaftEntry] {
+        func add(_ id: UInt64, _ host: String) -> MemberChange {
+            .add(ClusterMember(id: MemberID(id), peerURLs: [Bytes(text: "http://\(host)")], isLearner: id > 1))
+        }
+        return zip(UInt64(1)..., [add(1, "a"), add(2, "b"), add(3, "c"), .promote(MemberID(2)), add(4, "c")]).map {
+            var entry = RaftEntry()
+            (entry.index, entry.term, entry.type, entry.data) = ($0, 1, .confChange, $1.confChange.encoded())
+            return entry
+        }
+    }
+
+    private func settings(learners: Int) -> ApplySettings {
+        var settings = ApplySettings()
+        settings.maxLearnerCount = learners
+        settings.stopsAtUnknownMember = true
+        return settings
+    }
+
+    @Test(arguments: [1, 2], [0, 1, 2]) func anotherLimitDoesNotChangeEarlierAdditions(old: Int, new: Int) throws {
+        let fixture = try ApplyFixture(settings(learners: old))
+        for entry in learnerEntries() { _ = try fixture.apply(entry) }
+        let applier = try Applier.open(
+            store: fixture.store, mvcc: fixture.applier.mvcc, settings: settings(learners: new))
+        applier.cluster.replace(by: MembershipImage())
+        for entry in learnerEntries() { try applier.applyMembershipAgain(entry) }
+        #expect(applier.cluster.members == fixture.applier.cluster.members)
+    }
+
+    @Test(arguments: [1, 2]) func withoutStoredMembersTheLimitMustAdmitAllThatStart(limit: Int) throws {
+        let applier = try ApplyFixture(settings(learners: limit)).applier
+        for entry in learnerEntries() { try applier.applyMembershipAgain(entry) }
+        var request = InternalRaftRequest()
+        request.clusterMemberAttrSet = ClusterMemberAttrSetRequest()
+        request.clusterMemberAttrSet?.memberID = 3
+        request.clusterMemberAttrSet?.memberAttributes = MembershipAttributes()
+        var entry = RaftEntry()
+        (entry.index, entry.data) = (6, request.encoded())
+        if limit == 2 { return try applier.applyMembershipAgain(entry) }
+        #expect(throws: ApplyError.unknownMember(LogIndex(6))) { try applier.applyMembershipAgain(entry) }
+    }
 }

@@ -10,8 +10,25 @@ extension Cluster {
     /// - Returns: Raft's configuration after the change.
     /// - Throws: The error for the proposer.
     package func apply(_ change: ConfChange) throws(EtcdError) -> ConfState {
+        try apply(change, learnerLimit: maxLearnerCount)
+    }
+
+    /// Repeats a change that the store had applied before its members were replaced. The limit of learners may have
+    /// been another one then, so the store decides about them, unless it is outdated.
+    func applyAgain(_ change: ConfChange) {
+        var limit = maxLearnerCount
+        if storedIDs.contains(MemberID(change.nodeID)) {
+            limit = .max
+        } else if members.allSatisfy({ storedIDs.contains($0.id) }) {
+            // A single learner was probably not rejected, but lost by the store.
+            limit = min(limit, 1)
+        }
+        _ = try? apply(change, learnerLimit: limit)
+    }
+
+    private func apply(_ change: ConfChange, learnerLimit: Int) throws(EtcdError) -> ConfState {
         let id = MemberID(change.nodeID)
-        let (effect, state) = try outcome(of: change, id)
+        let (effect, state) = try outcome(of: change, learnerLimit: learnerLimit)
         switch effect {
         case .put(let member):
             assertAlways(member.id == id && !isRemoved(id), "a change concerns one member, whose ID is not reused")
@@ -26,12 +43,13 @@ extension Cluster {
 
     /// Throws the error with which `apply` would currently reject the change.
     func check(_ change: ConfChange) throws(EtcdError) {
-        _ = try outcome(of: change, MemberID(change.nodeID))
+        _ = try outcome(of: change, learnerLimit: maxLearnerCount)
     }
 
-    private func outcome(of change: ConfChange, _ id: MemberID) throws(EtcdError) -> (Effect, ConfState) {
+    private func outcome(of change: ConfChange, learnerLimit: Int) throws(EtcdError) -> (Effect, ConfState) {
+        let id = MemberID(change.nodeID)
         if isRemoved(id) { throw .memberNotFound }
-        let effect = try validate(change, id)
+        let effect = try validate(change, id, learnerLimit)
         guard let state = confState.applying(change.type, id) else {
             throw .malformedEntry("a configuration change that removes the last voter")
         }
@@ -44,11 +62,11 @@ extension Cluster {
     }
 
     /// Validates a change against the current members and returns its effect.
-    private func validate(_ change: ConfChange, _ id: MemberID) throws(EtcdError) -> Effect {
+    private func validate(_ change: ConfChange, _ id: MemberID, _ learnerLimit: Int) throws(EtcdError) -> Effect {
         switch change.type {
         case .addNode, .addLearnerNode:
             let context = try ConfChangeContext(decoding: change.context ?? [])
-            let effect = context.isPromote ? try promotion(of: id) : try addition(context, change.type)
+            let effect = context.isPromote ? try promotion(of: id) : try addition(context, change.type, learnerLimit)
             guard context.member.id == id else { throw .malformedEntry("a configuration change of two members") }
             return effect
         case .removeNode:
@@ -74,12 +92,14 @@ extension Cluster {
         return .put(member)
     }
 
-    private func addition(_ context: ConfChangeContext, _ type: ConfChangeType) throws(EtcdError) -> Effect {
+    private func addition(
+        _ context: ConfChangeContext, _ type: ConfChangeType, _ learnerLimit: Int
+    ) throws(EtcdError) -> Effect {
         let new = context.member
         guard new.id != .none else { throw .malformedEntry("a member without an id") }
         guard member(new.id) == nil else { throw .memberExist }
         try checkURLsAreFree(new.peerURLs, except: nil)
-        let limit = (Canary.learnerLimitsDiffer.isChosen ? nil : context.maxLearnerCount) ?? maxLearnerCount
+        let limit = (Canary.learnerLimitsDiffer.isChosen ? nil : context.maxLearnerCount) ?? learnerLimit
         if new.isLearner, type == .addLearnerNode, members.count(where: \.isLearner) >= limit {
             throw .tooManyLearners
         }

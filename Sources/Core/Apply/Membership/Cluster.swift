@@ -12,6 +12,8 @@ package final class Cluster {
     private let store: Store
     /// Maximum number of learners (`--max-learners`).
     let maxLearnerCount: Int
+    /// The members and removed members that the store had when it was opened.
+    let storedIDs: Set<MemberID>
 
     /// Sorted by ID.
     package private(set) var members: [ClusterMember] = [] { didSet { changeCount &+= 1 } }
@@ -43,6 +45,7 @@ package final class Cluster {
         let view = store.view()
         defer { store.release(view) }
         let records = try ClusterRecords(view)
+        storedIDs = Set(records.members.map(\.id) + records.removed)
         members = records.members
         removed = Set(records.removed)
         version = records.version
