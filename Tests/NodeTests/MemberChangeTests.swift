@@ -1,11 +1,12 @@
 import Apply
 import Environment
 import EtcdMessages
-import Node
 import Primitives
 import Raft
 import SimulatedPlatform
 import Testing
+
+@testable import Node
 
 /// Membership changes in a cluster with one voter.
 @Suite struct MemberChangeTests {
@@ -245,5 +246,33 @@ import Testing
         let restarted = try TestMember(disk: member.crashed())
         restarted.settle()
         #expect(restarted.stops.count == 1 && restarted.readyCount == 0)
+    }
+
+    /// etcd's entries contain no limit, and its members can have a higher one.
+    @Test(arguments: [false, true], [false, true])
+    func aRejectedLearnerIsAcceptedOnceItStarts(isRestarted: Bool, isPromoted: Bool) throws {
+        var member = try TestMember.ready()
+        func append(_ change: MemberChange) throws {
+            _ = try member.node.state.raft.propose(type: .confChange, data: change.confChange.encoded())
+            member.pump()
+            member.commit()
+        }
+        for id in [UInt64(7), 8, 9] {
+            try append(
+                .add(ClusterMember(id: MemberID(id), peerURLs: [Bytes(text: "http://a:\(id)")], isLearner: true)))
+        }
+        if isPromoted { try append(.promote(MemberID(8))) }
+        if isRestarted { member = try TestMember.ready(disk: member.crashed()) }
+        #expect(member.node.state.raft.configuration.learners == [7])
+        var request = ClusterMemberAttrSetRequest()
+        request.memberID = 8
+        request.memberAttributes = MembershipAttributes()
+        _ = member.propose(Proposal(.clusterMemberAttrSet, request))
+        member.settle()
+        if isPromoted { return #expect(member.stops.count == 1, "the member has missed a voter") }
+        member.commit()
+        for member in [member, try TestMember.ready(disk: member.crashed())] {
+            #expect(member.node.state.raft.configuration.learners == [7, 8] && member.stops.isEmpty)
+        }
     }
 }

@@ -69,7 +69,8 @@ package final class Applier {
         let index = LogIndex(entry.index)
         guard index > store.appliedIndex else { return ApplyOutcome() }
         let revision = mvcc.currentRevision
-        let outcome =
+        let lateAdditionCount = cluster.lateAdditionCount
+        var outcome =
             switch entry.type {
             case .normal: try applyNormal(entry.data ?? [], index: index, records: records)
             case .confChange: applyConfChange(entry.data ?? [])
@@ -78,6 +79,11 @@ package final class Applier {
             }
         if case .failure(let error) = outcome.result { try checkMemberIsKnown(error, at: index) }
         checkEffects(outcome, of: entry, earlierRevision: revision)
+        if cluster.lateAdditionCount != lateAdditionCount {
+            outcome.confState = cluster.confState
+            // A snapshot record after the addition's entry lacks the learner.
+            outcome.forcesSnapshot = true
+        }
         store.recordApplied(index: index, term: Term(entry.term))
         return outcome
     }
@@ -173,6 +179,8 @@ extension Applier {
             outcome.confState = try cluster.apply(change)
             outcome.result = .success(EncodedResponse(revision: 0, body: cluster.memberListBody()))
         } catch {
+            // A restart can forget the change. The member must then stop instead of reaching another state.
+            if settings.stopsAtUnknownMember { cluster.noteIfDisputed(change) }
             outcome.result = .failure(error)
         }
         return outcome

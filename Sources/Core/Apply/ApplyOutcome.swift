@@ -17,8 +17,8 @@ package struct ApplyOutcome: Sendable {
     /// Revision of a compaction that must be finished before the response is sent (`MVCCStore.isCompacted(through:)`);
     /// nil if there is none.
     package var physicalCompaction: Int64?
-    /// True if the cluster version was downgraded; a snapshot must then be created immediately (etcd v3.6
-    /// `server/etcdserver/apply/backend.go`, `ClusterVersionSet`).
+    /// True if a snapshot must be created immediately: after the late addition of a learner, or a downgrade of the
+    /// cluster version (etcd v3.6 `server/etcdserver/apply/backend.go`, `ClusterVersionSet`).
     package var forcesSnapshot = false
 
     /// The change to leases, for the leader's `LeaseClock`.

@@ -114,6 +114,30 @@ extension Cluster {
     }
 }
 
+/// Each etcd member applies its own `--max-learners`, so the log does not show whether the addition of a learner has
+/// succeeded. The learner's start shows it. Until then, it counts for no quorum.
+extension Cluster {
+    private static let maxDisputedAdditionCount = 32
+
+    /// Remembers an applied change if it is etcd's addition of a learner that this member does not know.
+    package func noteIfDisputed(_ change: ConfChange) {
+        let id = MemberID(change.nodeID)
+        // The addition is outdated if this member has also missed a promotion or an update.
+        disputedAdditions.removeAll { $0.nodeID == change.nodeID }
+        guard change.type == .addLearnerNode, member(id) == nil, !isRemoved(id),
+            let context = try? ConfChangeContext(decoding: change.context ?? []), context.maxLearnerCount == nil
+        else { return }
+        if disputedAdditions.count == Self.maxDisputedAdditionCount { disputedAdditions.removeFirst() }
+        disputedAdditions.append(change)
+    }
+
+    /// Adds a learner that the other members have evidently accepted. Other IDs are ignored.
+    func acceptDisputedAddition(of id: MemberID) {
+        guard let position = disputedAdditions.lastIndex(where: { $0.nodeID == id.rawValue }) else { return }
+        if (try? apply(disputedAdditions.remove(at: position), learnerLimit: .max)) != nil { lateAdditionCount += 1 }
+    }
+}
+
 /// The context of a configuration change: the member, and whether the change promotes a learner (etcd v3.6
 /// `ConfigChangeContext`). The JSON object contains the member's fields and `isPromote`.
 package struct ConfChangeContext: Equatable, Sendable {

@@ -14,6 +14,10 @@ package final class Cluster {
     let maxLearnerCount: Int
     /// The members and removed members that the store had when it was opened.
     let storedIDs: Set<MemberID>
+    /// The latest additions of learners that this member has rejected, but others may have accepted; oldest first.
+    var disputedAdditions: [ConfChange] = []
+    /// Number of disputed additions that were accepted later.
+    var lateAdditionCount = 0
 
     /// Sorted by ID.
     package private(set) var members: [ClusterMember] = [] { didSet { changeCount &+= 1 } }
@@ -90,6 +94,7 @@ package final class Cluster {
 
     /// Sets the name and client URLs that a member published.
     package func setAttributes(_ id: MemberID, name: Bytes, clientURLs: [Bytes]) throws(EtcdError) {
+        acceptDisputedAddition(of: id)
         guard var member = member(id) else {
             // The member was removed before its attributes were applied.
             if isRemoved(id) { return }

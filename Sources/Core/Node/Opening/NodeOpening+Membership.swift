@@ -31,6 +31,7 @@ extension NodeOpening {
             let state = cluster.configuration(after: snapshot, changes)
             if !state.voters.isEmpty { notes += correct(cluster, state) }
         }
+        changes.forEach(cluster.noteIfDisputed)
         try commitCorrections()
         return notes
     }
