@@ -84,7 +84,7 @@ package struct CanaryHunt: Sendable {
             case .revisionBackAfterCompaction: Self(.member, 40, "compactions=100,watches=0")
             case .deletionLostAtCompaction: Self(.member, 40, "compactions=40,watches=8,deletes=60")
             case .readIndexWithoutQuorum:
-                Self(.cluster, 20, "members=3,requests=1500,faults.isolate-leader=100,keys=2,\(Self.manyReaders)")
+                Self(.cluster, 80, "members=3,requests=1500,faults.isolate-leader=100,keys=2,\(Self.manyReaders)")
             case .readIndexBeforeOwnEntry, .handoverRepeatsProposals: Self(.cluster, 20, Self.manyTransfers)
             case .readIndexNumberReused:
                 Self(.cluster, 20, "members=3,duplication=3000,delay-nanoseconds=80000000,clients=20,ranges=60")
