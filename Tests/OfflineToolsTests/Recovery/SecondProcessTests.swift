@@ -112,7 +112,7 @@ import Testing
         let member = try SampleMember(disk: disk)
         let contents = try leftover.read(at: 0, count: leftover.byteCount())
         try checkWritesAreKept(by: member, disk)
-        #expect(try leftover.read(at: 0, count: contents.count) == contents, "the member has its own file")
+        #expect(try leftover.read(at: 0, count: contents.count) == contents, "the leftover is not reused")
     }
 
     @Test func aStartUsesChecksumsThatItCanOnlyRead() throws {

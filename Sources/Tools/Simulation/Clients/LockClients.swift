@@ -126,7 +126,7 @@ struct LockClients {
 
     func isAwaited(_ number: CallNumber) -> Bool { calls.contains { $0.number == number } }
 
-    /// Records the changes of a revision, and checks that no member has released a lock for which nobody had to wait.
+    /// Records the changes of a revision, and checks that no member has released an uncontended lock.
     mutating func changed(
         _ changes: [(key: Bytes, record: KeyValue?)], at revision: Int64, by operation: RaftOperation
     ) throws(SimulationFailure) {
