@@ -187,7 +187,7 @@ package final class QuotaGuard {
     private let proposals: Proposals
     /// Requests rejected for lack of space. Their responses wait until the NOSPACE alarm is applied.
     private var rejected: [RequestToken] = []
-    /// A cancelled lock keeps its request until the response, and no other limit counts it.
+    /// Their cost in bytes. No other limit counts the cancelled ones.
     private var rejectedByteCount = 0
     private var isRaisingAlarm = false
 
@@ -195,6 +195,9 @@ package final class QuotaGuard {
         self.state = state
         self.proposals = proposals
     }
+
+    /// Number of requests that wait for the alarm, for the simulator.
+    package var waitingCount: Int { rejected.count }
 
     /// Returns whether the quota allows a request. If not, this method rejects the request itself, after the NOSPACE
     /// alarm is raised on all members, unless too many requests wait for that. A client that lacks credentials raises

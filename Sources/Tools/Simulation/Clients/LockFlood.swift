@@ -46,10 +46,12 @@ struct LockFlood {
             locks.append(start(.lock, lock, member))
             member.cancel(start(.campaign, campaign, member))
         }
-        // A cancelled call waits for its proposal or for the alarm. The last request of each limit may exceed it.
-        let maxCount =
-            Self.maxUnadmittedByteCount / Self.name.count + 1 + member.node.proposals.pendingCount
-            + Self.maxAlarmWaitingByteCount / Limits.callByteCount + 1
+        // The last request of each limit may exceed it.
+        let waitingCount = member.node.quota.waitingCount
+        guard waitingCount <= Self.maxAlarmWaitingByteCount / Limits.callByteCount + 1 else {
+            throw SimulationFailure("\(waitingCount) requests wait for the alarm")
+        }
+        let maxCount = Self.maxUnadmittedByteCount / Self.name.count + 1
         guard member.lockCallCount <= maxCount else {
             throw SimulationFailure("the member keeps \(member.lockCallCount) locks, with limits for \(maxCount)")
         }
