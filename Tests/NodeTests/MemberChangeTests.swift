@@ -4,6 +4,7 @@ import EtcdMessages
 import Primitives
 import Raft
 import SimulatedPlatform
+import Store
 import Testing
 
 @testable import Node
@@ -273,6 +274,37 @@ import Testing
         member.commit()
         for member in [member, try TestMember.ready(disk: member.crashed())] {
             #expect(member.node.state.raft.configuration.learners == [7, 8] && member.stops.isEmpty)
+        }
+    }
+
+    /// The last snapshot record is between the rejected addition and the learner's start, so the log lacks the learner.
+    @Test func aLateLearnerSurvivesACrashBeforeTheNextSnapshotRecord() throws {
+        var member = try TestMember.ready()
+        for id in [UInt64(7), 8] {
+            let learner = ClusterMember(id: MemberID(id), peerURLs: [Bytes(text: "http://a:\(id)")], isLearner: true)
+            _ = try member.node.state.raft.propose(
+                type: .confChange, data: MemberChange.add(learner).confChange.encoded())
+            member.pump()
+            member.commit()
+        }
+        let record = try SnapshotRecordJob(
+            view: member.node.store.committedView(),
+            hardState: member.node.state.log.hardState(committing: member.node.store.committedIndex),
+            settings: member.node.settings)
+        member.logJobs.append(.snapshotRecord(record))
+        member.settle()
+        var request = ClusterMemberAttrSetRequest()
+        request.memberID = 8
+        request.memberAttributes = MembershipAttributes()
+        _ = member.propose(Proposal(.clusterMemberAttrSet, request))
+        member.runLog()
+        member.advance(milliseconds: 100)
+        member.runStore()
+        try #require(member.node.store.committedIndex == member.node.appliedIndex && !member.logJobs.isEmpty)
+        for _ in 0..<2 {
+            member = try TestMember.ready(disk: member.crashed())
+            #expect(member.node.state.raft.configuration.learners == [7, 8] && member.stops.isEmpty)
+            #expect(member.node.applier.cluster.members.count == 3)
         }
     }
 }

@@ -69,7 +69,7 @@ package final class Applier {
         let index = LogIndex(entry.index)
         guard index > store.appliedIndex else { return ApplyOutcome() }
         let revision = mvcc.currentRevision
-        let lateAdditionCount = cluster.lateAdditionCount
+        let lateLearnerCount = cluster.lateLearners.count
         var outcome =
             switch entry.type {
             case .normal: try applyNormal(entry.data ?? [], index: index, records: records)
@@ -79,7 +79,7 @@ package final class Applier {
             }
         if case .failure(let error) = outcome.result { try checkMemberIsKnown(error, at: index) }
         checkEffects(outcome, of: entry, earlierRevision: revision)
-        if cluster.lateAdditionCount != lateAdditionCount {
+        if cluster.lateLearners.count != lateLearnerCount {
             outcome.confState = cluster.confState
             // A snapshot record after the addition's entry lacks the learner.
             outcome.forcesSnapshot = true

@@ -15,7 +15,9 @@ import Testing
         let urls = ["\"http://h\(statedID):1\"", "null", "\"zz\"", "\"http://h\(entropy.next() % 40):1\",\"x\""]
         let url = urls[entropy.next() % 4 == 0 ? Int(entropy.next() % 4) : 0]
         let flags = ["", ",\"isLearner\":true", ",\"isPromote\":true", ",\"name\":\"n\",\"isPromote\":false"]
-        let flag = flags[Int(entropy.next() % 4)]
+        let limits = ["0", "3", "-1", "1e400", "18446744073709551615", "null", "\"2\"", "[]"]
+        let limit = entropy.next() % 2 == 0 ? "" : ",\"maxLearners\":\(limits[Int(entropy.next() % 8)])"
+        let flag = flags[Int(entropy.next() % 4)] + limit
         var bytes = Bytes(text: "{\"id\":\(statedID),\"peerURLs\":[\(url)]\(flag)}")
         switch entropy.next() % 16 {
         case 0: return nil

@@ -133,8 +133,13 @@ extension Cluster {
 
     /// Adds a learner that the other members have evidently accepted. Other IDs are ignored.
     func acceptDisputedAddition(of id: MemberID) {
-        guard let position = disputedAdditions.lastIndex(where: { $0.nodeID == id.rawValue }) else { return }
-        if (try? apply(disputedAdditions.remove(at: position), learnerLimit: .max)) != nil { lateAdditionCount += 1 }
+        guard let position = disputedAdditions.lastIndex(where: { $0.nodeID == id.rawValue }),
+            !confState.voters.contains(id.rawValue)
+        else { return }
+        let voters = confState.voters
+        guard (try? apply(disputedAdditions.remove(at: position), learnerLimit: .max)) != nil else { return }
+        assertAlways(confState.voters == voters, "a late addition changes no quorum")
+        lateLearners.append(id)
     }
 }
 

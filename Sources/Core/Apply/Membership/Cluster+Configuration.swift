@@ -21,6 +21,9 @@ extension Cluster {
     ///   - changes: membership changes between the snapshot and the last entry in the store.
     package func configuration(after snapshot: ConfState, _ changes: [ConfChange]) -> ConfState {
         var state = snapshot
+        state.learners += lateLearners.map(\.rawValue).filter {
+            !snapshot.voters.contains($0) && !snapshot.learners.contains($0)
+        }
         // etcd derives an ID from the URLs and the time in seconds, so a rejected and an accepted addition can share
         // it.
         let addedVoters = Set(changes.filter { $0.type == .addNode && !isPromotion($0) }.map(\.nodeID))

@@ -16,8 +16,8 @@ package final class Cluster {
     let storedIDs: Set<MemberID>
     /// The latest additions of learners that this member has rejected, but others may have accepted; oldest first.
     var disputedAdditions: [ConfChange] = []
-    /// Number of disputed additions that were accepted later.
-    var lateAdditionCount = 0
+    /// The learners whose disputed additions were accepted later.
+    var lateLearners: [MemberID] = []
 
     /// Sorted by ID.
     package private(set) var members: [ClusterMember] = [] { didSet { changeCount &+= 1 } }

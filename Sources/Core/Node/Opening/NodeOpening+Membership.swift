@@ -145,6 +145,8 @@ extension NodeOpening {
         }
         let before = cluster.members
         cluster.replace(by: image)
+        // The store may have accepted a learner whose rejected addition precedes the snapshot.
+        for member in before where member.isLearner { cluster.noteIfDisputed(MemberChange.add(member).confChange) }
         let entries = log.entries.prefix { $0.index <= store.appliedIndex.rawValue }
         do throws(ApplyError) {
             for entry in entries { try applier.applyMembershipAgain(entry) }
