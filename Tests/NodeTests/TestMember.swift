@@ -99,6 +99,7 @@ final class TestMember {
     func pump() {
         var released: [LargeResponse] = []
         defer { for response in released { release(response) } }
+        while let stream = node.responses.resumeStream() { readyStreams.append(stream) }
         for effect in node.takeEffects() {
             onEffect?(effect)
             switch effect {

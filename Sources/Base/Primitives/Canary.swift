@@ -200,6 +200,10 @@
     case responsesExceedBudget
     /// Streams build messages although the budget is used up.
     case streamsExceedBudget
+    /// The unary responses of one client can use the whole budget.
+    case responsesIgnoreShares
+    /// The streams of one client can use the whole budget.
+    case streamsIgnoreShares
     /// Responses that a client does not read are never replaced, so they exclude those of other clients.
     case unreadResponsesStay
     /// A write whose response does not fit reports that it was not executed.

@@ -354,12 +354,22 @@ extension EtcdServices {
         }
     }
 
-    /// Returns the client name of a long read, for fair queueing.
-    func clientName(of token: RequestToken) -> String {
+    /// Continues streams that wait for the budget for responses. Each message is charged before the next turn.
+    package func resumeStreams() { executeForOneTurn(next: { node.responses.resumeStream() }, streamReady) }
+
+    /// Returns the client name of a request in the node, for fair queueing.
+    func clientName(of token: RequestToken) -> String { call(of: token).map(identity) ?? "member" }
+
+    /// Returns the address and port of a request's connection; empty if it has none.
+    func connectionName(of token: RequestToken) -> String {
+        call(of: token).flatMap { responder.transport(of: $0).peer($0) } ?? ""
+    }
+
+    private func call(of token: RequestToken) -> CallID? {
         guard let caller = token.requester == .lock ? locks.caller(token) : token, caller.requester == .call else {
-            return "member"
+            return nil
         }
-        return identity(of: CallID(caller))
+        return CallID(caller)
     }
 
     /// Returns the name under which a client receives its share.

@@ -91,9 +91,10 @@ package final class EtcdServices: CallHandler {
         locks = LockManager(node: node) { [responder] in responder.sender(of: CallID($0)) }
         observations = ObserveService(locks: locks, responder: responder)
         node.nameClients { [unowned self] in clientName(of: $0) }
+        node.nameConnections { [unowned self] in connectionName(of: $0) }
     }
 
-    /// Number of calls of the Lock and Election services whose requests are in memory, including cancelled calls.
+    /// Number of calls of the Lock and Election services whose requests are in memory.
     package var lockCallCount: Int { locks.callCount }
 
     // MARK: Calls

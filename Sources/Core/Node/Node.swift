@@ -151,8 +151,12 @@ package final class Node {
         for component in components { component.cancel(token) }
     }
 
-    /// Sets the function that returns the name of a request's client. Clients take turns when their long reads wait.
+    /// Sets the function that returns the name of a request's client. Clients share jobs and memory.
     package func nameClients(with name: @escaping (RequestToken) -> String) { state.clientName = name }
+
+    /// Sets the function that returns the name of a request's connection. A client's connections take turns when its
+    /// streams wait for memory.
+    package func nameConnections(with name: @escaping (RequestToken) -> String) { state.connectionName = name }
 
     /// Identifies the sender of a request by its token.
     package func sender(token: Bytes?) -> Sender { users.sender(token: token) }

@@ -24,6 +24,8 @@ package final class NodeState {
     private(set) lazy var responses = ResponseBudget(self)
     /// See `Node.nameClients`.
     var clientName: (RequestToken) -> String = { _ in "" }
+    /// See `Node.nameConnections`.
+    var connectionName: (RequestToken) -> String = { _ in "" }
     var requestIDs: RequestIDGenerator
     /// Time of the last `Node.tick`, in nanoseconds of the monotonic clock. Never decreases.
     package internal(set) var now: UInt64

@@ -120,6 +120,7 @@ package final class Replica {
 
     /// Does all work that is possible now: sends responses, and passes jobs and messages to the environment.
     package func step(in environment: any ReplicaEnvironment) {
+        services.resumeStreams()
         repeat {
             if shutdown.endsStreams { services.endStreams() }
             for effect in node.takeEffects() { execute(effect, in: environment) }

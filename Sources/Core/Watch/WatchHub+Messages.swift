@@ -27,6 +27,9 @@ extension WatchHub {
         return nil
     }
 
+    /// Returns whether `nextMessage` may have a further message for a stream.
+    package func hasQueuedItems(_ id: WatchStreamID) -> Bool { streams[id]?.firstItem != nil }
+
     /// Returns whether the message for an item is certainly shorter than a number of bytes.
     private func isShort(_ item: WatchStream.Item, byteCount: Int) -> Bool {
         switch item {

@@ -13,7 +13,7 @@ internal import Store
 /// ```
 /// Long reads wait for each other, so that they normally use only a small part of the budget. A unary response that
 /// does not fit is replaced by an error. A stream waits instead, and its message is charged after it was built. The
-/// total can therefore exceed the limit by one message.
+/// total can therefore exceed the limit by one message. `ResponseShares` keeps one client from excluding the others.
 package final class ResponseBudget: Component {
     /// Identifies a message that is not sent yet.
     package struct ChargeID: Hashable, Comparable, Sendable {
@@ -35,11 +35,14 @@ package final class ResponseBudget: Component {
         var recordCount = 0
     }
 
+    private typealias Account = ResponseShares.Account
+
     private struct Reservation {
         let byteCount: Int
         let pace: Pace?
         /// The memory that the read can have after its next job, in bytes.
         let expectedByteCount: Int
+        let account: Account?
     }
 
     private struct Charge {
@@ -55,25 +58,16 @@ package final class ResponseBudget: Component {
         }
 
         let token: RequestToken
-        /// The key of its memory in `bodies`.
+        let account: Account?
+        /// Identifies its memory, which the streams of several watchers can share.
         let body: ChargeID
+        var byteCount: Int
         var phase = Phase.recent
         let pace: Pace?
         /// The view that contains the lent records; nil if there are none.
         let view: RecordReader?
         /// Duration of the phase `late` in nanoseconds.
         let transferNanoseconds: UInt64
-    }
-
-    /// The memory of a message, which the streams of several watchers can share.
-    private struct Body {
-        var byteCount: Int
-        /// Number of its charges that are not discarded, and of the overdue ones among them.
-        var holderCount = 0
-        var overdueCount = 0
-
-        var usedByteCount: Int { holderCount > 0 ? byteCount : 0 }
-        var overdueByteCount: Int { overdueCount == holderCount ? usedByteCount : 0 }
     }
 
     private struct Timer: Comparable {
@@ -91,29 +85,22 @@ package final class ResponseBudget: Component {
     private static let gatewayFactor = 4
     /// Approximate length in bytes of the field names of a record in JSON.
     private static let jsonRecordByteCount = 72
-    /// Maximum number of waiting streams that continue per step.
-    private static let maxResumedCount = 64
 
     private unowned let state: NodeState
     private let settings: ResponseSettings
     private var reservations: [RequestToken: Reservation] = [:]
     private var charges: [ChargeID: Charge] = [:]
-    private var bodies: [ChargeID: Body] = [:]
     /// The last message of a stream, which the next watcher may send, too. It is retained as long as it is charged.
     private var lastMessage: (bytes: Bytes, body: ChargeID)?
     private var lastID = ChargeID(number: 0)
     /// The ends of the charges' phases, and the overdue charges from the oldest on. Both can contain released charges.
     private var timers = Heap<Timer>()
     private var overdue = Deque<ChargeID>()
-    /// The streams that wait for memory, and their order. The queue can contain ended streams.
-    private var waitingStreams = Set<RequestToken>()
-    private var streamQueue = Deque<RequestToken>()
     /// The charges for the memory that streams hold for their next messages.
     private var holds: [RequestToken: ChargeID] = [:]
 
-    /// The memory of all reservations and charges in bytes.
-    package private(set) var usedByteCount = 0
-    private var overdueByteCount = 0
+    private var total = ResponseLedger()
+    private var shares = ResponseShares()
     /// The expected memory of the reservations, and that of the recent charges, by the raw value of their `Pace`.
     private var readingByteCounts = Pace.allCases.map { _ in 0 }
     private var sendingByteCounts = Pace.allCases.map { _ in 0 }
@@ -123,6 +110,23 @@ package final class ResponseBudget: Component {
     init(_ state: NodeState) {
         self.state = state
         settings = state.settings.responses
+    }
+
+    /// The memory of all reservations and charges in bytes.
+    package var usedByteCount: Int { total.usedByteCount }
+
+    /// The memory in bytes that is unused or overdue.
+    private var freeByteCount: Int { settings.maxByteCount - total.protectedByteCount }
+
+    /// Returns the memory in bytes that a further response to the client of a request may use.
+    private func availableByteCount(for token: RequestToken) -> Int {
+        freeByteCount - (shares.isEmpty ? 0 : shares.headroomByteCount(of: state.clientName(token)))
+    }
+
+    /// Returns the owner of new memory. The first sixteenth of the budget has none, because naming a client costs time.
+    private func account(_ kind: Account.Kind, for token: RequestToken, byteCount: Int) -> Account? {
+        guard total.protectedByteCount + byteCount > settings.maxByteCount / 16 else { return nil }
+        return Account(client: state.clientName(token), kind: kind)
     }
 
     /// Returns the charge for a response in bytes. The gateway later reports the actual length of its JSON.
@@ -171,7 +175,9 @@ package final class ResponseBudget: Component {
     func reserve(_ size: Size, growth: Int = 0, for token: RequestToken, pace: Pace?) throws(EtcdError) {
         free(token)
         let byteCount = try admit(size, token, pace: pace)
-        let reservation = Reservation(byteCount: byteCount, pace: pace, expectedByteCount: byteCount + growth)
+        let reservation = Reservation(
+            byteCount: byteCount, pace: pace, expectedByteCount: byteCount + growth,
+            account: account(.responses, for: token, byteCount: byteCount))
         reservations[token] = reservation
         count(reservation, sign: 1)
     }
@@ -192,7 +198,8 @@ package final class ResponseBudget: Component {
             reached(.responseTooLarge)
             throw .responseTooLarge
         }
-        guard makeRoom(for: byteCount) || Canary.responsesExceedBudget.isChosen else {
+        let hasRoom = byteCount <= availableByteCount(for: token) && makeRoom(for: byteCount)
+        guard hasRoom || Canary.responsesExceedBudget.isChosen else {
             reached(.responseRejected)
             throw .unreadResponses
         }
@@ -207,7 +214,7 @@ package final class ResponseBudget: Component {
     /// Returns the maximum number of bytes that the records in the response to a write may have now. They are read at
     /// once while its entry is applied.
     func maxRecordByteCount(for token: RequestToken) -> Int {
-        maxRecordByteCount(for: token, available: settings.maxByteCount - usedByteCount + overdueByteCount)
+        maxRecordByteCount(for: token, available: availableByteCount(for: token))
     }
 
     /// Returns the error for a write whose records exceed `maxRecordByteCount`; nil if they fit.
@@ -250,7 +257,7 @@ package final class ResponseBudget: Component {
             let size = Size(byteCount: body.count, memoryByteCount: body.memoryByteCount, recordCount: recordCount)
             let keepsView = body.lentByteCount > 0 && !Canary.lentViewsReleasedEarly.isChosen
             let id = charge(
-                try admit(size, token, pace: pace), length: body.count, token, pace: pace,
+                try admit(size, token, pace: pace), length: body.count, token, .responses, pace: pace,
                 view: keepsView ? view.take() : nil)
             state.emit(.respondLarge(token, LargeResponse(charge: id, outline: outline, body: body)))
         } catch {
@@ -260,14 +267,33 @@ package final class ResponseBudget: Component {
 
     // MARK: Streams
 
-    /// Returns whether a stream may build its next message. Otherwise `streamReady` follows when there is memory.
-    package func admitMessage(on stream: RequestToken) -> Bool {
-        if usedByteCount < settings.maxByteCount || Canary.streamsExceedBudget.isChosen { return true }
+    /// Returns whether a stream may build its next message.
+    func admitsMessage(on stream: RequestToken) -> Bool {
+        if usedByteCount < settings.maxByteCount / 2 || Canary.streamsExceedBudget.isChosen { return true }
         // The message only moves memory that is charged already.
         if holds[stream] != nil { return true }
+        return usedByteCount < settings.maxByteCount
+            && shares.admitsMessage(of: state.clientName(stream), freeByteCount: freeByteCount)
+    }
+
+    /// Lets a stream wait until `resumeStream` returns it.
+    func suspend(_ stream: RequestToken) {
         reached(.responseStreamWaited)
-        if waitingStreams.insert(stream).inserted { streamQueue.append(stream) }
-        return false
+        shares.addWaiting(stream, client: state.clientName(stream), connection: state.connectionName(stream))
+    }
+
+    /// Returns whether a stream may build its next message, and suspends it otherwise.
+    package func admitMessage(on stream: RequestToken) -> Bool {
+        let isAdmitted = admitsMessage(on: stream)
+        if !isAdmitted { suspend(stream) }
+        return isAdmitted
+    }
+
+    /// Makes room for the next message of a suspended stream, and returns the stream; nil if all must wait.
+    package func resumeStream() -> RequestToken? {
+        guard let stream = shares.resume(freeByteCount: freeByteCount) else { return nil }
+        guard makeRoom(for: 1) else { unreachable("a stream continues only if memory is free") }
+        return stream
     }
 
     /// Returns the maximum length in bytes of a stream's message, whose records are copied once more to build it.
@@ -280,10 +306,10 @@ package final class ResponseBudget: Component {
         if stream.isGateway {
             // The gateway converts the message for each client, and then reports the length of the JSON. Short events
             // grow much more than the records of a list.
-            return charge(bytes.count * Self.gatewayFactor, length: bytes.count, stream, pace: nil, view: nil)
+            return charge(bytes.count * Self.gatewayFactor, length: bytes.count, stream, .streams)
         }
         let shared = lastMessage.flatMap { $0.bytes.sharesStorage(with: bytes) ? $0.body : nil }
-        let id = charge(bytes.count, length: bytes.count, stream, pace: nil, view: nil, sharing: shared)
+        let id = charge(bytes.count, length: bytes.count, stream, .streams, sharing: shared)
         lastMessage = (bytes, shared ?? id)
         return id
     }
@@ -291,7 +317,7 @@ package final class ResponseBudget: Component {
     /// Charges memory of a stream that was admitted or had a reservation.
     private func chargeMessage(byteCount: Int, on stream: RequestToken) -> ChargeID {
         let memory = memory(of: Size(byteCount: byteCount, memoryByteCount: byteCount), stream)
-        return charge(memory, length: byteCount, stream, pace: nil, view: nil)
+        return charge(memory, length: byteCount, stream, .streams)
     }
 
     /// Sets the memory in bytes that an admitted stream holds for its next messages. Each call gives the client more
@@ -303,32 +329,19 @@ package final class ResponseBudget: Component {
 
     func cancel(_ token: RequestToken) {
         hold(byteCount: 0, on: token)
-        guard !waitingStreams.isEmpty, waitingStreams.remove(token) != nil else { return }
-        if streamQueue.count > 2 * waitingStreams.count { streamQueue.removeAll { !waitingStreams.contains($0) } }
-    }
-
-    private var canResumeStreams: Bool {
-        !streamQueue.isEmpty && usedByteCount - overdueByteCount < settings.maxByteCount
-    }
-
-    func step() {
-        guard canResumeStreams, makeRoom(for: 1) else { return }
-        for _ in 0..<Self.maxResumedCount {
-            guard let stream = streamQueue.popFirst() else { return }
-            if waitingStreams.remove(stream) != nil { state.emit(.streamReady(stream)) }
-        }
+        shares.removeWaiting(token)
     }
 
     // MARK: Charges
 
     private func charge(
-        _ byteCount: Int, length: Int, _ token: RequestToken, pace: Pace?, view: RecordReader?,
-        sharing body: ChargeID? = nil
+        _ byteCount: Int, length: Int, _ token: RequestToken, _ kind: Account.Kind, pace: Pace? = nil,
+        view: RecordReader? = nil, sharing body: ChargeID? = nil
     ) -> ChargeID {
         lastID = ChargeID(number: lastID.number + 1)
-        if body == nil { bodies[lastID] = Body(byteCount: byteCount) }
         let charge = Charge(
-            token: token, body: body ?? lastID, pace: pace, view: view,
+            token: token, account: account(kind, for: token, byteCount: byteCount), body: body ?? lastID,
+            byteCount: byteCount, pace: pace, view: view,
             transferNanoseconds: UInt64(length) * settings.nanosecondsPerByte)
         charges[lastID] = charge
         count(charge, sign: 1)
@@ -346,12 +359,12 @@ package final class ResponseBudget: Component {
 
     private func resize(_ id: ChargeID, to byteCount: Int) {
         guard let charge = charges[id] else { unreachable("a charge is resized before it is released") }
-        guard charge.phase != .discarded, let growth = bodies[charge.body].map({ byteCount - $0.byteCount }) else {
-            return
-        }
+        assertAlways(charge.body == id && lastMessage?.body != id, "a resized charge shares no body")
+        guard charge.phase != .discarded else { return }
+        let growth = byteCount - charge.byteCount
         guard growth <= 0 || makeRoom(for: growth) else { return discard(id) }
         // An overdue charge can have replaced itself.
-        if charges[id]?.phase != .discarded { change(id) { bodies[$0.body]?.byteCount = byteCount } }
+        if charges[id]?.phase != .discarded { change(id) { $0.byteCount = byteCount } }
     }
 
     /// Frees the memory and the view of a message.
@@ -363,13 +376,13 @@ package final class ResponseBudget: Component {
         while let timer = timers.min, charges[timer.id] == nil { timers.removeMin() }
         if overdue.count > 2 * charges.count { overdue.removeAll { charges[$0]?.phase != .overdue } }
         if charges.isEmpty, reservations.isEmpty {
-            assertAlways(usedByteCount == 0 && overdueByteCount == 0 && oldViewCount == 0, "an empty budget is unused")
+            assertAlways(total.isEmpty && oldViewCount == 0, "an empty budget is unused")
         }
     }
 
     /// Discards overdue responses until a number of bytes fits. Returns false, and discards none, if they are too few.
     private func makeRoom(for byteCount: Int) -> Bool {
-        guard usedByteCount - overdueByteCount + byteCount <= settings.maxByteCount else { return false }
+        guard byteCount <= freeByteCount else { return false }
         while usedByteCount + byteCount > settings.maxByteCount {
             guard let id = overdue.popFirst() else { unreachable("every overdue charge is in the queue") }
             if charges[id]?.phase == .overdue { discard(id) }
@@ -391,12 +404,10 @@ package final class ResponseBudget: Component {
     }
 
     private func removeBodyIfUnused(of charge: Charge) {
-        guard bodies[charge.body]?.holderCount == 0 else { return }
-        bodies[charge.body] = nil
-        if lastMessage?.body == charge.body { lastMessage = nil }
+        if lastMessage?.body == charge.body, !total.contains(charge.body) { lastMessage = nil }
     }
 
-    var nextDeadline: UInt64 { canResumeStreams ? 0 : timers.min?.time ?? .max }
+    var nextDeadline: UInt64 { shares.canResume(freeByteCount: freeByteCount) ? 0 : timers.min?.time ?? .max }
 
     func tick() {
         while let timer = timers.min, timer.time <= state.now {
@@ -434,18 +445,21 @@ package final class ResponseBudget: Component {
     private func count(_ charge: Charge, sign: Int) {
         if charge.phase != .recent, charge.view != nil { oldViewCount += sign }
         if charge.phase == .discarded { return }
-        guard let old = bodies[charge.body] else { unreachable("a charge has its body until it is discarded") }
-        var body = old
-        body.holderCount += sign
-        if charge.phase == .overdue { body.overdueCount += sign }
-        bodies[charge.body] = body
-        usedByteCount += body.usedByteCount - old.usedByteCount
-        overdueByteCount += body.overdueByteCount - old.overdueByteCount
-        if charge.phase == .recent, let pace = charge.pace { sendingByteCounts[pace.rawValue] += sign * body.byteCount }
+        updateLedgers(charge.account) {
+            $0.count(charge.body, byteCount: charge.byteCount, isOverdue: charge.phase == .overdue, sign: sign)
+        }
+        if charge.phase == .recent, let pace = charge.pace {
+            sendingByteCounts[pace.rawValue] += sign * charge.byteCount
+        }
     }
 
     private func count(_ reservation: Reservation, sign: Int) {
-        usedByteCount += sign * reservation.byteCount
+        updateLedgers(reservation.account) { $0.count(reservedByteCount: reservation.byteCount, sign: sign) }
         if let pace = reservation.pace { readingByteCounts[pace.rawValue] += sign * reservation.expectedByteCount }
+    }
+
+    private func updateLedgers(_ account: Account?, _ change: (inout ResponseLedger) -> Void) {
+        change(&total)
+        if let account { shares.update(account, change) }
     }
 }

@@ -56,7 +56,7 @@ package final class Watches: Component {
     /// Closes a stream. Unknown streams are ignored.
     package func close(_ stream: RequestToken) {
         hub.close(WatchStreamID(stream))
-        chargeFragments(of: stream)
+        state.responses.cancel(stream)
     }
 
     /// Returns whether the next request of a stream should be read. False if too many responses wait for a client that
@@ -70,12 +70,15 @@ package final class Watches: Component {
     package func nextMessage(_ stream: RequestToken) -> EncodedResponse? {
         guard !state.isStopped else { return nil }
         // A short message needs no charge, so clients that fill the budget do not delay it.
-        let isAdmitted = state.responses.admitMessage(on: stream)
+        let isAdmitted = state.responses.admitsMessage(on: stream)
         do throws(MVCCError) {
             let message = try hub.nextMessage(
                 WatchStreamID(stream), maxByteCount: state.responses.maxMessageByteCount(on: stream),
                 shortByteCount: isAdmitted ? nil : state.responses.minLargeByteCount(on: stream))
-            chargeFragments(of: stream)
+            state.responses.hold(byteCount: hub.fragmentByteCount(of: WatchStreamID(stream)), on: stream)
+            if !isAdmitted, message == nil, hub.hasQueuedItems(WatchStreamID(stream)) {
+                state.responses.suspend(stream)
+            }
             return message
         } catch .etcd(let error) {
             close(stream)
@@ -84,11 +87,6 @@ package final class Watches: Component {
             state.stop(.mvcc(error))
         }
         return nil
-    }
-
-    /// Replaces the charge for a stream's unsent fragments.
-    private func chargeFragments(of stream: RequestToken) {
-        state.responses.hold(byteCount: hub.fragmentByteCount(of: WatchStreamID(stream)), on: stream)
     }
 
     // MARK: Work

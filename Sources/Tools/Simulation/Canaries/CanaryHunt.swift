@@ -89,7 +89,7 @@ package struct CanaryHunt: Sendable {
             case .readIndexNumberReused:
                 Self(.cluster, 20, "members=3,duplication=3000,delay-nanoseconds=80000000,clients=20,ranges=60")
             case .readsAreNotConfirmed, .usageKeepsReplacedRecords, .applyDependsOnRequester: Self(.cluster, 10)
-            case .compareEndsWithSlice, .staleIndexTrusted: Self(.member, 30, "large-keys=1")
+            case .compareEndsWithSlice, .staleIndexTrusted, .lentViewsReleasedEarly: Self(.member, 30, "large-keys=1")
             case .watcherSkippedAtCompaction: Self(.member, 100, "compactions=40,watches=6")
             case .watcherOutlivesCompaction, .deferredRevisionSkipped: Self(.member, 30)
             case .heldEventsExceedLimit: Self(.member, 30, "value-bytes=40000,watches=3")
@@ -115,7 +115,7 @@ package struct CanaryHunt: Sendable {
             case .proposalsExceedLimit: Self(.overload, 3, "proposal-bytes=20000,capacity-bytes=400000,rounds=100")
             case .waitingLocksExceedLimit, .alarmKeepsAllRequests: Self(.overload, 5, Self.manyLocks)
             case .rangesIgnoreTurns, .waitingRangesKeepViews: Self(.overload, 5, Self.manyLists)
-            case .lentViewsReleasedEarly: Self(.member, 60, "large-keys=1")
+            case .responsesIgnoreShares, .streamsIgnoreShares: Self(.overload, 2, "rounds=1")
             case .gatewayStreamsStall: Self(.member, 60)
             case .frontEndsStayPaused: Self(.cluster, 10, "front-ends=2,watches=3")
             case .lostMembersFoundAgain, .lostMembersJoinAgain, .registrationOrderIgnored: Self(.cluster, 30)

@@ -23,6 +23,7 @@ struct UnreadMessages {
     private var hasChangedRecords = false
 
     var isEmpty: Bool { messages.isEmpty }
+    var lastCall: CallID? { messages.last?.call }
     /// Number of messages with lent records. Each pins a view.
     var lentCount: Int { messages.count { $0.lent != nil } }
 

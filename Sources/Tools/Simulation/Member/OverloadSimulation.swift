@@ -11,7 +11,7 @@ internal import Store
 /// A member whose log syncs once per round, while a greedy client fills its capacity and its quota. No operator helps.
 ///
 /// Each client writes increasing numbers to its own key. `ReadFlood` and `LockFlood` send the other kinds of requests.
-/// The rules:
+/// `ResponseHoarding` follows on a new member. The rules:
 /// * No acknowledged write is lost, and no write that was rejected because of overload is executed.
 /// * The other clients are never rejected because of overload, and wait only a few rounds.
 /// * Every client can write again soon after the space has run out.
@@ -112,10 +112,19 @@ struct OverloadSimulation {
             if crashes.contains(round) { try crash() }
             round += 1
         }
+        try checkShares()
         return RunOutcome(
             traceHash: trace.hash, virtualNanoseconds: member.clock.monotonicNanoseconds(), leastNanoseconds: 0,
             operationCount: Int(lastNumber),
             faultCounts: ["crash": crashes.count], counts: counts.merging(reads.counts, uniquingKeysWith: +))
+    }
+
+    private func checkShares() throws(SimulationFailure) {
+        var settings = settings
+        // All clients of the gateway have the same name.
+        settings.gatewayPercent = 0
+        var hoarding = ResponseHoarding(member: try Self.start(SimulatedDisk(), member.clock, settings))
+        try hoarding.run()
     }
 
     private mutating func put(_ client: Int, byteCount: Int) {

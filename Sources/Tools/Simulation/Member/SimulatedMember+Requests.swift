@@ -61,6 +61,13 @@ extension SimulatedMember {
         return true
     }
 
+    /// Lets a client read the newest large message.
+    func finishReadingLastMessage() {
+        let last = transport.unread.lastCall
+        transport.unread.read { $0 == last }
+        takeEffects()
+    }
+
     /// Checks that the requests of a run, which have all ended, have released their shares of the limits.
     func checkLimitsAreUnused() throws(SimulationFailure) {
         while finishReading() {}

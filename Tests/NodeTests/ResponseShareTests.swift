@@ -1,0 +1,110 @@
+import Primitives
+import Testing
+
+@testable import Node
+
+/// The shares of clients in a budget of 100 messages.
+@Suite final class ResponseShareTests {
+    private static let messageByteCount = 20_000
+
+    private let member: TestMember
+    private var origins: [RequestToken: (client: String, connection: String)] = [:]
+    private var charges: [ResponseBudget.ChargeID] = []
+    private var responses: ResponseBudget { member.node.responses }
+
+    init() throws {
+        var settings = TestMember.settings
+        settings.responses.maxByteCount = 100 * Self.messageByteCount
+        member = try TestMember.ready(settings: settings)
+        member.node.nameClients { [unowned self] in origins[$0]?.client ?? "" }
+        member.node.nameConnections { [unowned self] in origins[$0]?.connection ?? "" }
+    }
+
+    private func call(of client: String, connection: String = "") -> RequestToken {
+        let token = member.token()
+        origins[token] = (client, connection)
+        return token
+    }
+
+    /// Sends a message that is not read. Returns false if the stream must wait.
+    private func send(on stream: RequestToken, _ message: Bytes? = nil) -> Bool {
+        guard responses.admitMessage(on: stream) else { return false }
+        charges.append(
+            responses.chargeMessage(message ?? Bytes(repeating: 0, count: Self.messageByteCount), on: stream))
+        return true
+    }
+
+    /// Opens 200 streams, and returns the number that send a message.
+    @discardableResult
+    private func flood(as client: String) -> Int { (0..<200).count { _ in send(on: call(of: client)) } }
+
+    /// Returns whether there is memory for a response, which then keeps it.
+    private func reserve(as client: String, messageCount: Int = 1) -> Bool {
+        let size = ResponseBudget.Size(byteCount: 0, memoryByteCount: messageCount * Self.messageByteCount)
+        return (try? responses.reserve(size, for: call(of: client), pace: nil)) != nil
+    }
+
+    /// Releases the oldest message, and returns the streams that send one in its place.
+    private func readOldest() -> [RequestToken] {
+        responses.release(charges.removeFirst())
+        var streams: [RequestToken] = []
+        while let stream = responses.resumeStream() {
+            #expect(send(on: stream))
+            streams.append(stream)
+        }
+        return streams
+    }
+
+    @Test func theStreamsOfAClientLeaveRoomForOthersAndForItsOwnResponses() {
+        #expect(flood(as: "greedy") == 53)
+        #expect(responses.nextDeadline > 0)
+        #expect(send(on: call(of: "modest")) && reserve(as: "modest") && reserve(as: "greedy", messageCount: 30))
+    }
+
+    @Test func theResponsesOfAClientLeaveRoomForOthersAndForItsOwnStreams() {
+        #expect((0..<200).count { _ in reserve(as: "greedy") } == 88)
+        #expect(responses.rejection(ofRecords: Self.messageByteCount, for: call(of: "greedy")) == .unreadResponses)
+        #expect(responses.rejection(ofRecords: Self.messageByteCount, for: call(of: "modest")) == nil)
+        #expect(reserve(as: "modest") && send(on: call(of: "modest")) && send(on: call(of: "greedy")))
+    }
+
+    @Test func aSingleResponseCanUseTheWholeBudget() { #expect(reserve(as: "only", messageCount: 100)) }
+
+    @Test func greedyClientsApproachEqualShares() {
+        let clients = ["first", "second", "third"]
+        #expect(clients.map(flood) == [53, 24, 12])
+        let unread = (0..<300).flatMap { _ in readOldest() }.suffix(charges.count)
+        for client in clients { #expect((24...26).contains(unread.count { origins[$0]?.client == client })) }
+    }
+
+    @Test func theConnectionsOfAClientTakeTurns() {
+        flood(as: "shared")
+        let stream = call(of: "shared", connection: "other")
+        #expect(!send(on: stream))
+        #expect((0..<10).flatMap { _ in readOldest() }.firstIndex(of: stream) == 1)
+    }
+
+    @Test func aSharedMessageCountsOnceAndOnlyForTheClientsThatHaveNotReadIt() {
+        let message = Bytes(repeating: 0, count: 30 * Self.messageByteCount)
+        #expect(send(on: call(of: "fast"), message) && reserve(as: "other", messageCount: 30))
+        #expect((0..<10).allSatisfy { _ in send(on: call(of: "slow"), message) })
+        #expect(reserve(as: "other", messageCount: 20) && readOldest().isEmpty)
+        #expect(send(on: call(of: "fast")) && !send(on: call(of: "slow")))
+    }
+
+    @Test func overdueMessagesAreDiscardedOnlyWhenTheirMemoryIsNeeded() {
+        flood(as: "greedy")
+        member.node.tick(now: member.node.now + 6_000_000_000)
+        while let stream = responses.resumeStream() { #expect(send(on: stream)) }
+        member.pump()
+        #expect(charges.count == 106 && member.discarded.count == 6)
+    }
+
+    @Test func aWatchWithoutEventsDoesNotWait() {
+        flood(as: "shared")
+        let stream = call(of: "shared", connection: "other")
+        member.node.watches.open(stream)
+        #expect(member.node.watches.nextMessage(stream) == nil)
+        #expect(!(0..<10).flatMap { _ in readOldest() }.contains(stream))
+    }
+}
