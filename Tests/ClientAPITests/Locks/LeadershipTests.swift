@@ -1,5 +1,6 @@
 import EtcdMessages
 import GRPCCore
+import MVCC
 import Node
 import Primitives
 import Testing
@@ -93,12 +94,48 @@ import Watch
         let value = String(repeating: "v", count: 20_000)
         _ = member.campaign("e", lease: 1, value)
         member.settle()
-        let other = RequestToken(.call, 1000)
-        member.node.responses.hold(byteCount: member.node.settings.responses.maxByteCount, on: other)
+        fillBudget(leaving: 0)
         let observer = member.observe("e")
         #expect(try values(observer).isEmpty && member.node.watches.counters.streamCount == 0)
-        member.node.responses.hold(byteCount: 0, on: other)
+        fillBudget(leaving: 100_000)
         member.settle()
         #expect(try values(observer) == [value])
+    }
+
+    /// Lets another stream use the budget for responses, except for a number of bytes.
+    private func fillBudget(leaving byteCount: Int) {
+        let usedByteCount = member.node.settings.responses.maxByteCount - byteCount
+        member.node.responses.hold(byteCount: usedByteCount, on: RequestToken(.call, 1000))
+    }
+
+    @Test func waitingObserversReadTheLeaderOnlyOnceMore() throws {
+        let value = String(repeating: "v", count: 20_000)
+        _ = member.campaign("e", lease: 1, value)
+        member.settle()
+        fillBudget(leaving: 0)
+        let observers = (0..<10).map { _ in member.observe("e") }
+        let rangeCount = member.node.mvcc.counts.rangeCount
+        fillBudget(leaving: 1)
+        for _ in observers { member.settle() }
+        #expect(try observers.allSatisfy { try values($0) == [value] })
+        #expect(member.node.mvcc.counts.rangeCount == rangeCount + 10)
+    }
+
+    @Test func unsentValuesDoNotAdmitTheValueOfTheNextLeader() throws {
+        let first = member.campaign("e", lease: 1, "")
+        _ = member.campaign("e", lease: 2, String(repeating: "n", count: 200_000))
+        member.settle()
+        let (observer, key) = (member.observe("e"), try member.leaderKey(first))
+        fillBudget(leaving: 0)
+        for _ in 0..<9 { _ = member.proclaim(key, String(repeating: "v", count: 20_000)) }
+        _ = member.resign(key)
+        fillBudget(leaving: 1)
+        let peak = (0..<100).reduce(0) { peak, _ in
+            member.turn()
+            return max(peak, member.node.responses.usedByteCount)
+        }
+        #expect(peak < member.node.settings.responses.maxByteCount + 201_000)
+        member.settle()
+        #expect(try values(observer).map { $0?.count } == [0] + Array(repeating: 20_000, count: 9) + [200_000])
     }
 }

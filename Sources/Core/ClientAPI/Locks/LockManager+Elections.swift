@@ -100,9 +100,9 @@ extension LockManager {
         readLeader(observation, begin(caller, .observing(observation)))
     }
 
-    private func readLeader(_ observation: Observation, _ token: RequestToken) {
+    private func readLeader(_ observation: Observation, _ token: RequestToken, reserving byteCount: Int = 0) {
         var observation = observation
-        observation.step = .readingLeader
+        observation.step = .readingLeader(reservedByteCount: byteCount)
         observation.isWatchReady = false
         update(token, .observing(observation))
         node.reads.range(LockRequests.leader(observation.prefix), from: sender(token), token)
@@ -111,12 +111,16 @@ extension LockManager {
     /// Processes the response to `readLeader`.
     func leaderRead(_ observation: Observation, _ token: RequestToken, _ response: EncodedResponse) {
         var observation = observation
-        if let caller = caller(token), node.responses.isLarge(byteCount: response.body.count, caller),
-            !node.responses.admitMessage(on: caller)
+        let byteCount = response.body.count
+        if byteCount > observation.reservedByteCount, let caller = caller(token),
+            node.responses.isLarge(byteCount: byteCount, caller)
         {
-            observation.step = .waitingForMemory
+            observation.step = .waitingForMemory(byteCount: byteCount)
             update(token, .observing(observation))
-        } else if let kv = decode(RangeResponse.self, response.body).kvs.first {
+            // The budget admits every stream that holds memory, so the pending messages must be sent first.
+            guard observation.pending.isEmpty, node.responses.admitMessage(on: caller) else { return }
+        }
+        if let kv = decode(RangeResponse.self, response.body).kvs.first {
             watchLeader(kv, revision: response.revision, &observation, token)
         } else {
             observation.step = .waitingForCandidate
@@ -150,8 +154,8 @@ extension LockManager {
     /// when there may be a message again.
     func nextLeader(_ caller: RequestToken) -> EncodedResponse? {
         guard case (let token, var observation)? = observation(of: caller) else { return nil }
-        if observation.pending.isEmpty, observation.step == .waitingForMemory {
-            if node.responses.admitMessage(on: caller) { readLeader(observation, token) }
+        if observation.pending.isEmpty, case .waitingForMemory(let byteCount) = observation.step {
+            if node.responses.admitMessage(on: caller) { readLeader(observation, token, reserving: byteCount) }
             return nil
         }
         while observation.pending.isEmpty, observation.isWatchReady {
@@ -200,7 +204,7 @@ extension LockManager {
         node.watches.close(token)
         readLeader(observation, token)
         observation.isWatchReady = false
-        observation.step = .readingLeader
+        observation.step = .readingLeader(reservedByteCount: 0)
         return !observation.pending.isEmpty
     }
 }

@@ -127,7 +127,7 @@ final class LockManager {
     func update(_ token: RequestToken, _ progress: LockCall.Progress) {
         calls[token]?.progress = progress
         guard case .observing(let observation) = progress, let caller = caller(token) else { return }
-        node.responses.hold(byteCount: observation.pending.reduce(0) { $0 + $1.body.count }, on: caller)
+        node.responses.hold(byteCount: observation.heldByteCount, on: caller)
     }
 
     /// Returns the token of the client's call for which a request was made; nil if the call has ended.

@@ -232,10 +232,11 @@ struct Acquisition {
 /// A client that observes the leader of an election and its values.
 struct Observation {
     enum Step {
-        /// Reading the oldest candidate.
-        case readingLeader
+        /// Reading the oldest candidate. After a wait, its memory is reserved, or else all waiting observers would
+        /// read it whenever there is room for one.
+        case readingLeader(reservedByteCount: Int)
         /// Waiting for memory, because the leader's value did not fit in the budget for responses.
-        case waitingForMemory
+        case waitingForMemory(byteCount: Int)
         /// Waiting for the first candidate, because there is none.
         case waitingForCandidate
         /// Watching the leader's key.
@@ -243,9 +244,13 @@ struct Observation {
     }
 
     let prefix: Bytes
-    var step = Step.readingLeader
+    var step = Step.readingLeader(reservedByteCount: 0)
     /// True if the watch may have messages.
     var isWatchReady = false
     /// Encoded responses that the stream has not sent yet.
     var pending: [EncodedResponse] = []
+
+    var reservedByteCount: Int { if case .readingLeader(let byteCount) = step { byteCount } else { 0 } }
+    /// The charge to the budget for responses in bytes.
+    var heldByteCount: Int { pending.reduce(reservedByteCount) { $0 + $1.body.count } }
 }
