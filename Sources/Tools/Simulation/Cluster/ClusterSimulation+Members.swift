@@ -140,6 +140,7 @@ extension ClusterSimulation {
 
     private func noteApplied(_ member: SimulatedMember, _ host: SimulatedHost) throws(SimulationFailure) {
         let entries = member.takeAppliedEntries()
+        defer { host.voters = member.node.state.raft.configuration.voters }
         guard !entries.isEmpty else { return }
         var isNews = false
         for entry in entries {
