@@ -56,8 +56,15 @@ import Testing
             var costs = [member.services.admission.runningCost]
             // A sole voter immediately rejects a deletion without a user, and every denied transaction.
             #expect((costs[0] > 0) == (user != nil))
-            var txns = [TxnRequest](repeating: TxnRequest(), count: 3)
+            var txns = [TxnRequest](repeating: TxnRequest(), count: 4)
             txns[0].compare = [compare]
+            var put = PutRequest()
+            (put.key, put.ignoreValue) = (Bytes(text: "key"), true)
+            _ = member.client.startUnary("/etcdserverpb.KV/Put", message: put.encoded(), metadata: metadata)
+            member.runUntilIdle()
+            costs.append(member.services.admission.runningCost - costs[0])
+            txns[3].success = [RequestOp()]
+            txns[3].success[0].request = .put(put)
             (txns[1].success, txns[2].failure) = ([RequestOp()], [RequestOp()])
             (txns[1].success[0].request, txns[2].failure[0].request) = (.range(range), .deleteRange(deletion))
             let sender = user.map { Sender.user(Bytes(text: $0)) } ?? .anonymous

@@ -382,12 +382,22 @@ extension EtcdServices {
     /// Estimates the bytes of the records in a range; 0 unless the sender may read them. The metrics and the waits of
     /// `Admission` would otherwise reveal the names of keys.
     func estimatedByteCount(of range: RangeRequest, from sender: Sender) -> Int {
-        guard !range.rangeEnd.isEmpty, (try? node.check(.operation(.range(range)), sender)) != nil else { return 0 }
+        guard !range.rangeEnd.isEmpty, mayRead(range, sender) else { return 0 }
         return node.mvcc.estimatedByteCount(of: range)
     }
 
     func estimatedByteCount(key: Bytes, rangeEnd: Bytes, from sender: Sender) -> Int {
         estimatedByteCount(of: RangeRequest(key: key, rangeEnd: rangeEnd), from: sender)
+    }
+
+    /// Returns the length in bytes of the record that a put with `ignore_value` rewrites, if the sender may read it.
+    func estimatedByteCount(of put: PutRequest, from sender: @autoclosure () -> Sender) -> Int {
+        guard put.ignoreValue, mayRead(RangeRequest(key: put.key, rangeEnd: []), sender()) else { return 0 }
+        return node.mvcc.recordByteCount(of: put.key)
+    }
+
+    private func mayRead(_ range: RangeRequest, _ sender: Sender) -> Bool {
+        (try? node.check(.operation(.range(range)), sender)) != nil
     }
 
     /// Returns the estimate for the compares and the more expensive branch.
@@ -399,7 +409,8 @@ extension EtcdServices {
                 case .deleteRange(let deletion):
                     total + estimatedByteCount(key: deletion.key, rangeEnd: deletion.rangeEnd, from: sender)
                 case .txn(let txn): total + estimatedByteCount(of: txn, from: sender)
-                default: total
+                case .put(let put): total + estimatedByteCount(of: put, from: sender)
+                case nil: total
                 }
             }
         }

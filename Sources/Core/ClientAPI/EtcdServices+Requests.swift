@@ -100,7 +100,8 @@ extension EtcdServices {
         // As in etcd, the quota is checked before the request is validated.
         guard node.quota.admits(cost: QuotaCost.of(request), from: sender(token), token) else { return }
         try RequestChecks.check(request)
-        guard try admit(.put, message, token) else { return }
+        let byteCount = estimatedByteCount(of: request, from: sender(token))
+        guard try admit(.put, message, reading: byteCount, token) else { return }
         propose(.put(request), as: Proposal(.put, request), token)
     }
 
