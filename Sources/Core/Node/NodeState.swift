@@ -34,6 +34,8 @@ package final class NodeState {
     /// Whether the member has stopped. It then processes no events and sends no responses.
     package private(set) var isStopped = false
     private(set) var effects: [NodeEffect] = []
+    /// Length in bytes of the responses to the lock manager among `effects`. `ResponseBudget` does not count them.
+    private(set) var lockResponseByteCount = 0
     /// Unix time at which `now` was 0, in nanoseconds.
     private var unixNanosecondsAtZero: Int64
 
@@ -103,8 +105,11 @@ package final class NodeState {
     }
 
     func respond(_ token: RequestToken, _ result: Result<EncodedResponse, EtcdError>, isWrite: Bool = false) {
-        if case .success(let response) = result, responses.isLarge(byteCount: response.body.count, token) {
-            return responses.respond(token, response, isWrite: isWrite)
+        if case .success(let response) = result {
+            if responses.isLarge(byteCount: response.body.count, token) {
+                return responses.respond(token, response, isWrite: isWrite)
+            }
+            if token.requester == .lock { lockResponseByteCount += response.body.count }
         }
         emit(.respond(token, result))
     }
@@ -128,6 +133,7 @@ package final class NodeState {
     /// Removes and returns all effects, in the order in which they must be executed.
     func takeEffects() -> [NodeEffect] {
         if effects.isEmpty { return [] }
+        lockResponseByteCount = 0
         // The returned array keeps the buffer. `removeAll(keepingCapacity:)` would allocate another one, mostly for
         // nothing.
         defer { effects = [] }

@@ -9,9 +9,15 @@ internal import Store
 /// Serves reads. Linearizable reads wait for Raft's read index, which needs no messages if this is the only member
 /// (etcd v3.6 `server/etcdserver/read/read.go`).
 package final class Reads: Component {
+    /// Maximum number of reads of locks and elections per step. Each can sort a whole slice of candidates.
+    private static let maxLockReadCount = 32
+
     private let state: NodeState
     private let leadership: Leadership
     private var pending = PendingReads()
+    /// Reads of locks and elections that wait for their turn. One deletion can wake thousands of observers, and their
+    /// responses are charged only when the lock manager has received them.
+    private var deferred = FairQueue<PendingReads.Read>()
     private let longRanges: LongRanges
     private let txns: ReadOnlyTxns
 
@@ -54,8 +60,11 @@ package final class Reads: Component {
         }
     }
 
-    /// Drops a request that waits for its read index.
-    func cancel(_ token: RequestToken) { pending.cancel(token) }
+    /// Drops a request that has not started.
+    func cancel(_ token: RequestToken) {
+        pending.cancel(token)
+        deferred.remove(token)
+    }
 
     // MARK: Read index
 
@@ -106,6 +115,15 @@ package final class Reads: Component {
 
     private func start(_ read: PendingReads.Read) {
         switch read {
+        case .range(_, _, let token), .txn(_, _, let token):
+            guard token.requester == .lock else { return execute(read) }
+            deferred.add(read, token, client: state.clientName(token))
+        case .other: execute(read)
+        }
+    }
+
+    private func execute(_ read: PendingReads.Read) {
+        switch read {
         case .range(let request, let sender, let token): start(request, from: sender, token)
         case .txn(let request, let sender, let token): txns.execute(request, from: sender, token)
         case .other(let completion): completion(.success(()))
@@ -128,7 +146,7 @@ package final class Reads: Component {
         for readState in readStates { pending.received(readState.context, index: readState.index) }
     }
 
-    var nextDeadline: UInt64 { pending.nextDeadline }
+    var nextDeadline: UInt64 { deferred.isEmpty ? pending.nextDeadline : 0 }
 
     /// Marks the expired reads as failed, and requests the read index again if there was no response in time. The
     /// request or the response may have been lost.
@@ -168,7 +186,13 @@ package final class Reads: Component {
 
     // MARK: Reading
 
-    func step() { startReads() }
+    func step() {
+        startReads()
+        for _ in 0..<min(deferred.count, Self.maxLockReadCount) {
+            if let read = deferred.next() { execute(read) }
+            guard state.lockResponseByteCount < state.settings.rangeSlice.byteCount else { return }
+        }
+    }
 
     /// Reads the first slice of a range, which completes most ranges. Jobs read the rest.
     private func start(_ request: RangeRequest, from sender: Sender, _ token: RequestToken) {
