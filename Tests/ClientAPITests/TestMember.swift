@@ -3,7 +3,6 @@ import Edge
 import Environment
 import EtcdMessages
 import GRPCCore
-import Node
 import Primitives
 import RaftStorage
 import Replica
@@ -13,6 +12,7 @@ import Synchronization
 import Testing
 
 @testable import ClientAPI
+@testable import Node
 
 /// A member with etcd's services on a simulated disk, and a client. The test's thread runs all of them.
 final class TestMember {
@@ -295,6 +295,14 @@ extension TestMember: ReplicaEnvironment {
     func sendSnapshot(_ snapshot: StoreSnapshot, _ message: RaftMessage, to member: MemberID, _ token: RequestToken) {}
     func send(_ request: PeerRequest) {}
     func connect(to peers: [Peer], removed: [MemberID]) {}
+}
+
+extension TestMember {
+    /// Lets the read of another client use the budget for responses, except for a number of bytes.
+    func fillBudget(leaving byteCount: Int) throws {
+        let size = ResponseBudget.Size(byteCount: 0, memoryByteCount: node.settings.responses.maxByteCount - byteCount)
+        try node.responses.reserve(size, for: RequestToken(.call, 1000), pace: nil)
+    }
 }
 
 /// Results that the gRPC core may report on another thread.

@@ -52,15 +52,14 @@ import Watch
     @Test func onlyLongEventsWaitForAFullBudget() throws {
         try TestMember.with { member in
             let call = try open(member, "key")
-            let stranger = RequestToken(CallID(index: 999, generation: 0))
-            member.node.responses.hold(byteCount: member.node.settings.responses.maxByteCount, on: stranger)
+            try member.fillBudget(leaving: 0)
             try member.put("key", "short")
             member.runUntilIdle()
             #expect(member.takeMessages(of: call).count == 1)
             try member.put("key", String(repeating: "v", count: 20_000))
             member.runUntilIdle()
             #expect(member.takeMessages(of: call).isEmpty)
-            member.node.responses.hold(byteCount: 0, on: stranger)
+            try member.fillBudget(leaving: 100_000)
             #expect(try next(member, call).events.first?.kv?.value.count == 20_000)
         }
     }

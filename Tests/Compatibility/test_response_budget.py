@@ -280,14 +280,6 @@ def test_watches_of_scattered_events_in_one_revision_need_little_memory():
         assert server.metric("etcd_debugging_mvcc_watcher_total") == 1000 and growth() < 200
 
 
-def test_a_list_overtakes_those_of_a_client_that_does_not_read():
-    """About five of the unread lists start every five seconds."""
-    with filled(1000, WITH_LITTLE_MEMORY) as (server, client, _), unread(server, "/etcdserverpb.KV/Range", "etcdserverpb.RangeRequest", ALL_KEYS, 30, "127.0.0.2"):
-        assert wait_until(lambda: server.metric("martlet_waiting_ranges") >= 20)
-        code, _, _ = client.unary("/etcdserverpb.KV/Range", encode("etcdserverpb.RangeRequest", {**ALL_KEYS, "limit": 2000}), 60)
-        assert code == 0 and server.metric("martlet_waiting_ranges") >= 10
-
-
 def test_the_memory_of_unread_responses_returns_to_the_system():
     """Otherwise it would add to that of later responses, which other threads allocate."""
     with filled(1000, WITH_LITTLE_MEMORY) as (server, _, _), contextlib.ExitStack() as lasting:
@@ -345,18 +337,6 @@ def test_short_events_for_many_streams_evict_no_connection():
         assert wait_until(lambda: server.metric("etcd_debugging_mvcc_events_total") >= 5500)
         client.call("KV/Put", key=b"mark")
         assert server.metric("etcd_debugging_mvcc_watcher_total") == 5500 and "too much memory" not in server.log_tail()
-
-
-def test_observers_wait_for_memory():
-    with filled(8000, WITH_LITTLE_MEMORY) as (server, client, _):
-        client.call("KV/Put", key=b"e/1", value=bytes(MB))
-        with unread(server, "/v3electionpb.Election/Observe", "v3electionpb.LeaderRequest", {"name": b"e"}, count=200):
-            assert wait_until(lambda: server.metric(USED) >= 128 * MB)
-            stream = client.channel.unary_stream("/v3electionpb.Election/Observe")(encode("v3electionpb.LeaderRequest", {"name": b"e"}), timeout=60)
-            assert len(next(stream)) > MB
-            client.call("KV/Put", key=b"e/1", value=b"second")
-            assert next(stream).endswith(b"second")
-            stream.cancel()
 
 
 def test_the_keys_of_a_lease_do_not_pass_through_the_leader():
@@ -444,16 +424,6 @@ def test_a_transaction_cannot_rewrite_more_than_an_eighth_of_the_memory():
         puts = [{"request_put": {"key": b"k%06d" % number, "ignore_value": True}} for number in range(80)]
         assert "etcdserver: request is too large" in client.rejection("KV/Txn", success=puts)
         assert len(client.call("KV/Txn", success=puts[:40], failure=puts[40:], timeout=60)["responses"]) == 40
-
-
-def test_a_short_range_stream_does_not_fail_because_of_the_budget():
-    with filled(MB, WITH_LITTLE_MEMORY) as (server, client, _):
-        client.call("KV/Put", key=b"e/1", value=bytes(MB))
-        client.call("KV/Put", key=b"short", value=b"value")
-        with unread(server, "/v3electionpb.Election/Observe", "v3electionpb.LeaderRequest", {"name": b"e"}, count=200):
-            assert wait_until(lambda: server.metric(USED) >= 128 * MB)
-            stream = client.channel.unary_stream("/etcdserverpb.KV/RangeStream")(encode("etcdserverpb.RangeRequest", {"key": b"short"}), timeout=60)
-            assert b"value" in next(stream)
 
 
 def test_a_revision_that_exceeds_the_budget_ends_only_the_watches_that_need_its_records():

@@ -1,3 +1,4 @@
+import EtcdMessages
 import Primitives
 import Testing
 
@@ -70,6 +71,20 @@ import Testing
 
     @Test func aSingleResponseCanUseTheWholeBudget() { #expect(reserve(as: "only", messageCount: 100)) }
 
+    /// The length of a message is unknown when it is admitted.
+    @Test(arguments: [0, 20, 80]) func aMessageThatTakesTheRestOfTheBudgetGivesWayToOthers(responseCount: Int) {
+        #expect(reserve(as: "greedy", messageCount: responseCount))
+        let streams = [responseCount == 0 ? 49 : 35, 51, 51].compactMap { count in
+            let stream = call(of: "greedy")
+            return send(on: stream, Bytes(repeating: 0, count: count * Self.messageByteCount)) ? stream : nil
+        }
+        member.pump()
+        #expect(responses.usedByteCount >= 100 * Self.messageByteCount && member.discarded.isEmpty)
+        #expect(reserve(as: "modest"))
+        member.pump()
+        #expect(member.discarded == streams.suffix(1))
+    }
+
     @Test func greedyClientsApproachEqualShares() {
         let clients = ["first", "second", "third"]
         #expect(clients.map(flood) == [53, 24, 12])
@@ -106,5 +121,31 @@ import Testing
         member.node.watches.open(stream)
         #expect(member.node.watches.nextMessage(stream) == nil)
         #expect(!(0..<10).flatMap { _ in readOldest() }.contains(stream))
+    }
+
+    @Test func theUnchargedResponsesOfLocksAreLimitedInEachStep() {
+        member.put("key", Bytes(repeating: 0, count: 300_000))
+        member.settle()
+        var request = RangeRequest()
+        request.key = Bytes(text: "key")
+        let tokens = (0..<6).map { RequestToken(.lock, $0) }
+        origins[tokens[5]] = ("modest", "")
+        for token in tokens { member.node.reads.range(request, token) }
+        member.node.cancel(tokens[3])
+        for count in 1...5 {
+            #expect(member.node.reads.nextDeadline == 0)
+            member.pump()
+            #expect(tokens.count(where: member.hasResponse) == count)
+        }
+        #expect(member.replies.suffix(5).map(\.0) == [0, 5, 1, 2, 4].map { tokens[$0] })
+    }
+
+    @Test func aStepExecutesFewReadsOfLocks() {
+        var request = RangeRequest()
+        request.key = Bytes(text: "key")
+        let tokens = (0..<100).map { RequestToken(.lock, $0) }
+        for token in tokens { member.node.reads.range(request, token) }
+        member.pump()
+        #expect(tokens.count(where: member.hasResponse) == 32)
     }
 }

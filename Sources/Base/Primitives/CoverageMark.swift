@@ -229,6 +229,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case responseOmitted
     /// A stream waited for the budget.
     case responseStreamWaited
+    /// A response gave its client nearly the whole budget.
+    case responseExceededShare
     /// A response that its client had not read was dropped.
     case responseDiscarded
     /// A response had pinned its view for too long.

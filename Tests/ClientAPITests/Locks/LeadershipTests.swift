@@ -94,28 +94,22 @@ import Watch
         let value = String(repeating: "v", count: 20_000)
         _ = member.campaign("e", lease: 1, value)
         member.settle()
-        fillBudget(leaving: 0)
+        try member.fillBudget(leaving: 0)
         let observer = member.observe("e")
         #expect(try values(observer).isEmpty && member.node.watches.counters.streamCount == 0)
-        fillBudget(leaving: 100_000)
+        try member.fillBudget(leaving: 100_000)
         member.settle()
         #expect(try values(observer) == [value])
-    }
-
-    /// Lets another stream use the budget for responses, except for a number of bytes.
-    private func fillBudget(leaving byteCount: Int) {
-        let usedByteCount = member.node.settings.responses.maxByteCount - byteCount
-        member.node.responses.hold(byteCount: usedByteCount, on: RequestToken(.call, 1000))
     }
 
     @Test func waitingObserversReadTheLeaderOnlyOnceMore() throws {
         let value = String(repeating: "v", count: 20_000)
         _ = member.campaign("e", lease: 1, value)
         member.settle()
-        fillBudget(leaving: 0)
+        try member.fillBudget(leaving: 0)
         let observers = (0..<10).map { _ in member.observe("e") }
         let rangeCount = member.node.mvcc.counts.rangeCount
-        fillBudget(leaving: 1)
+        try member.fillBudget(leaving: 1)
         for _ in observers { member.settle() }
         #expect(try observers.allSatisfy { try values($0) == [value] })
         #expect(member.node.mvcc.counts.rangeCount == rangeCount + 10)
@@ -126,10 +120,10 @@ import Watch
         _ = member.campaign("e", lease: 2, String(repeating: "n", count: 200_000))
         member.settle()
         let (observer, key) = (member.observe("e"), try member.leaderKey(first))
-        fillBudget(leaving: 0)
+        try member.fillBudget(leaving: 0)
         for _ in 0..<9 { _ = member.proclaim(key, String(repeating: "v", count: 20_000)) }
         _ = member.resign(key)
-        fillBudget(leaving: 1)
+        try member.fillBudget(leaving: 1)
         let peak = (0..<100).reduce(0) { peak, _ in
             member.turn()
             return max(peak, member.node.responses.usedByteCount)

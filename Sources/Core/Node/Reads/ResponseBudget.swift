@@ -68,6 +68,11 @@ package final class ResponseBudget: Component {
         let view: RecordReader?
         /// Duration of the phase `late` in nanoseconds.
         let transferNanoseconds: UInt64
+        /// Whether it has taken memory that its client must leave for others. It still counts against that client.
+        var isExcessive = false
+
+        /// Whether a new response can take its memory.
+        var isReplaceable: Bool { phase == .overdue || (isExcessive && phase != .discarded) }
     }
 
     private struct Timer: Comparable {
@@ -93,9 +98,9 @@ package final class ResponseBudget: Component {
     /// The last message of a stream, which the next watcher may send, too. It is retained as long as it is charged.
     private var lastMessage: (bytes: Bytes, body: ChargeID)?
     private var lastID = ChargeID(number: 0)
-    /// The ends of the charges' phases, and the overdue charges from the oldest on. Both can contain released charges.
+    /// The ends of the charges' phases, and the replaceable charges, oldest first. Both can contain released charges.
     private var timers = Heap<Timer>()
-    private var overdue = Deque<ChargeID>()
+    private var replaceable = Deque<ChargeID>()
     /// The charges for the memory that streams hold for their next messages.
     private var holds: [RequestToken: ChargeID] = [:]
 
@@ -115,7 +120,7 @@ package final class ResponseBudget: Component {
     /// The memory of all reservations and charges in bytes.
     package var usedByteCount: Int { total.usedByteCount }
 
-    /// The memory in bytes that is unused or overdue.
+    /// The memory in bytes that is unused or replaceable.
     private var freeByteCount: Int { settings.maxByteCount - total.protectedByteCount }
 
     /// Returns the memory in bytes that a further response to the client of a request may use.
@@ -346,6 +351,11 @@ package final class ResponseBudget: Component {
         charges[lastID] = charge
         count(charge, sign: 1)
         timers.insert(Timer(time: state.now + settings.readNanoseconds, id: lastID))
+        if let account = charge.account, shares.isExcessive(account.client, maxByteCount: settings.maxByteCount) {
+            reached(.responseExceededShare)
+            change(lastID) { $0.isExcessive = true }
+            replaceable.append(lastID)
+        }
         return lastID
     }
 
@@ -363,7 +373,7 @@ package final class ResponseBudget: Component {
         guard charge.phase != .discarded else { return }
         let growth = byteCount - charge.byteCount
         guard growth <= 0 || makeRoom(for: growth) else { return discard(id) }
-        // An overdue charge can have replaced itself.
+        // A charge can have replaced itself.
         if charges[id]?.phase != .discarded { change(id) { $0.byteCount = byteCount } }
     }
 
@@ -374,18 +384,18 @@ package final class ResponseBudget: Component {
         removeBodyIfUnused(of: charge)
         if let view = charge.view { state.store.release(view) }
         while let timer = timers.min, charges[timer.id] == nil { timers.removeMin() }
-        if overdue.count > 2 * charges.count { overdue.removeAll { charges[$0]?.phase != .overdue } }
+        if replaceable.count > 2 * charges.count { replaceable.removeAll { charges[$0]?.isReplaceable != true } }
         if charges.isEmpty, reservations.isEmpty {
             assertAlways(total.isEmpty && oldViewCount == 0, "an empty budget is unused")
         }
     }
 
-    /// Discards overdue responses until a number of bytes fits. Returns false, and discards none, if they are too few.
+    /// Replaces responses until a number of bytes fits. Returns false, and discards none, if too few are replaceable.
     private func makeRoom(for byteCount: Int) -> Bool {
         guard byteCount <= freeByteCount else { return false }
         while usedByteCount + byteCount > settings.maxByteCount {
-            guard let id = overdue.popFirst() else { unreachable("every overdue charge is in the queue") }
-            if charges[id]?.phase == .overdue { discard(id) }
+            guard let id = replaceable.popFirst() else { unreachable("every replaceable charge is in the queue") }
+            if charges[id]?.isReplaceable == true { discard(id) }
         }
         return true
     }
@@ -419,7 +429,7 @@ package final class ResponseBudget: Component {
                 timers.insert(Timer(time: timer.time + charge.transferNanoseconds, id: timer.id))
             case .late where !Canary.unreadResponsesStay.isChosen:
                 change(timer.id) { $0.phase = .overdue }
-                overdue.append(timer.id)
+                if !charge.isExcessive { replaceable.append(timer.id) }
                 if charge.view != nil {
                     timers.insert(Timer(time: timer.time + settings.loanNanoseconds, id: timer.id))
                 }
@@ -445,8 +455,9 @@ package final class ResponseBudget: Component {
     private func count(_ charge: Charge, sign: Int) {
         if charge.phase != .recent, charge.view != nil { oldViewCount += sign }
         if charge.phase == .discarded { return }
-        updateLedgers(charge.account) {
-            $0.count(charge.body, byteCount: charge.byteCount, isOverdue: charge.phase == .overdue, sign: sign)
+        total.count(charge.body, byteCount: charge.byteCount, isReplaceable: charge.isReplaceable, sign: sign)
+        shares.update(charge.account) {
+            $0.count(charge.body, byteCount: charge.byteCount, isReplaceable: charge.phase == .overdue, sign: sign)
         }
         if charge.phase == .recent, let pace = charge.pace {
             sendingByteCounts[pace.rawValue] += sign * charge.byteCount
@@ -454,12 +465,8 @@ package final class ResponseBudget: Component {
     }
 
     private func count(_ reservation: Reservation, sign: Int) {
-        updateLedgers(reservation.account) { $0.count(reservedByteCount: reservation.byteCount, sign: sign) }
+        total.count(reservedByteCount: reservation.byteCount, sign: sign)
+        shares.update(reservation.account) { $0.count(reservedByteCount: reservation.byteCount, sign: sign) }
         if let pace = reservation.pace { readingByteCounts[pace.rawValue] += sign * reservation.expectedByteCount }
-    }
-
-    private func updateLedgers(_ account: Account?, _ change: (inout ResponseLedger) -> Void) {
-        change(&total)
-        if let account { shares.update(account, change) }
     }
 }

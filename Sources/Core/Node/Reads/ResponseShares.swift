@@ -5,7 +5,7 @@ internal import Primitives
 struct ResponseLedger {
     private struct Holders {
         var count = 0
-        var overdueCount = 0
+        var replaceableCount = 0
     }
 
     private var bodies: [ResponseBudget.ChargeID: Holders] = [:]
@@ -18,13 +18,16 @@ struct ResponseLedger {
     func contains(_ body: ResponseBudget.ChargeID) -> Bool { bodies[body] != nil }
 
     /// Adds a holder of a body, or subtracts it.
-    mutating func count(_ body: ResponseBudget.ChargeID, byteCount: Int, isOverdue: Bool, sign: Int) {
+    mutating func count(_ body: ResponseBudget.ChargeID, byteCount: Int, isReplaceable: Bool, sign: Int) {
         let old = bodies[body] ?? Holders()
-        let new = Holders(count: old.count + sign, overdueCount: old.overdueCount + (isOverdue ? sign : 0))
-        assertAlways(new.overdueCount >= 0 && new.count >= new.overdueCount, "only an added holder is subtracted")
+        let new = Holders(count: old.count + sign, replaceableCount: old.replaceableCount + (isReplaceable ? sign : 0))
+        assertAlways(
+            new.replaceableCount >= 0 && new.count >= new.replaceableCount, "only an added holder is subtracted")
         bodies[body] = new.count > 0 ? new : nil
         if (old.count > 0) != (new.count > 0) { usedByteCount += sign * byteCount }
-        if (old.count > old.overdueCount) != (new.count > new.overdueCount) { protectedByteCount += sign * byteCount }
+        if (old.count > old.replaceableCount) != (new.count > new.replaceableCount) {
+            protectedByteCount += sign * byteCount
+        }
     }
 
     /// Adds the memory of a response that is being read, or subtracts it.
@@ -62,6 +65,8 @@ struct ResponseShares {
 
         init(name: String) { self.name = name }
 
+        var protectedByteCount: Int { responses.protectedByteCount + streams.protectedByteCount }
+
         /// Streams can wait, so they receive only half of the memory. A long list does not delay its client's events.
         func admitsMessage(freeByteCount: Int) -> Bool {
             streams.protectedByteCount < freeByteCount || Canary.streamsIgnoreShares.isChosen
@@ -81,7 +86,9 @@ struct ResponseShares {
 
     // MARK: Memory
 
-    mutating func update(_ account: Account, _ change: (inout ResponseLedger) -> Void) {
+    /// Changes the memory of an account, if there is one.
+    mutating func update(_ account: Account?, _ change: (inout ResponseLedger) -> Void) {
+        guard let account else { return }
         let client = findOrAdd(account.client)
         switch account.kind {
         case .responses: change(&client.responses)
@@ -93,7 +100,15 @@ struct ResponseShares {
     /// Returns the memory in bytes that a further response to a client must leave for others.
     func headroomByteCount(of name: String) -> Int {
         guard let client = clients[name], !Canary.responsesIgnoreShares.isChosen else { return 0 }
-        return (client.responses.protectedByteCount + client.streams.protectedByteCount) / Self.responseRatio
+        return client.protectedByteCount / Self.responseRatio
+    }
+
+    /// Returns whether a client has more of a budget than many short responses can reach. One long response can, and
+    /// so can a message, whose length is unknown when it is admitted.
+    func isExcessive(_ name: String, maxByteCount: Int) -> Bool {
+        guard let client = clients[name], !Canary.responsesIgnoreShares.isChosen, !Canary.streamsIgnoreShares.isChosen
+        else { return false }
+        return client.protectedByteCount > maxByteCount / (Self.responseRatio + 1) * Self.responseRatio
     }
 
     /// Returns whether a client's streams are below their share.

@@ -1,0 +1,82 @@
+"""Tests how clients share the budget for responses (docs/overload.md)."""
+import contextlib
+import time
+
+import pytest
+
+from support.capacity import WITH_LITTLE_MEMORY
+from support.messages import encode
+from support.servers import wait_until
+from test_response_budget import ALL_KEYS, MB, USED, filled, unread
+
+
+@contextlib.contextmanager
+def unread_observers(server):
+    """Observes the election `e` from many addresses, because one client cannot use up the budget."""
+    with contextlib.ExitStack() as stack:
+        for number in range(2, 202):
+            stack.enter_context(unread(server, "/v3electionpb.Election/Observe", "v3electionpb.LeaderRequest", {"name": b"e"}, 1, f"127.0.0.{number}"))
+        yield
+
+
+def test_a_list_overtakes_those_of_a_client_that_does_not_read():
+    """About five of the unread lists start every five seconds."""
+    with filled(1000, WITH_LITTLE_MEMORY) as (server, client, _), unread(server, "/etcdserverpb.KV/Range", "etcdserverpb.RangeRequest", ALL_KEYS, 30, "127.0.0.2"):
+        assert wait_until(lambda: server.metric("martlet_waiting_ranges") >= 20)
+        code, _, _ = client.unary("/etcdserverpb.KV/Range", encode("etcdserverpb.RangeRequest", {**ALL_KEYS, "limit": 2000}), 60)
+        assert code == 0 and server.metric("martlet_waiting_ranges") >= 10
+
+
+@pytest.mark.parametrize("path, request_type, fields", [
+    ("/etcdserverpb.KV/Range", "etcdserverpb.RangeRequest", {"key": b"e/1"}),
+    ("/etcdserverpb.Watch/Watch", "etcdserverpb.WatchRequest", {"create_request": {"key": b"e/1", "start_revision": 1}}),
+    ("/v3electionpb.Election/Observe", "v3electionpb.LeaderRequest", {"name": b"e"}),
+], ids=["ranges", "events", "leaders"])
+def test_a_client_that_does_not_read_leaves_room_for_others(path, request_type, fields):
+    """Its responses would need more than twice the budget."""
+    with filled(MB, WITH_LITTLE_MEMORY) as (server, client, _):
+        client.call("KV/Put", key=b"e/1", value=bytes(MB))
+        with contextlib.ExitStack() as stack:
+            for _ in range(300):
+                stack.enter_context(unread(server, path, request_type, fields, source="127.0.0.2"))
+            assert wait_until(lambda: server.metric(USED) > 60 * MB)
+            end = time.monotonic() + 2
+            while time.monotonic() < end:
+                assert client.call("KV/Range", key=b"k000000")["count"] == 1
+                assert client.call("KV/Put", key=b"k000000", ignore_value=True, prev_kv=True)["prev_kv"]
+                time.sleep(0.1)
+
+
+def test_observers_wait_for_memory():
+    with filled(8000, WITH_LITTLE_MEMORY) as (server, client, _):
+        client.call("KV/Put", key=b"e/1", value=bytes(MB))
+        with unread_observers(server):
+            assert wait_until(lambda: server.metric(USED) >= 128 * MB)
+            stream = client.channel.unary_stream("/v3electionpb.Election/Observe")(encode("v3electionpb.LeaderRequest", {"name": b"e"}), timeout=60)
+            assert len(next(stream)) > MB
+            client.call("KV/Put", key=b"e/1", value=b"second")
+            assert next(stream).endswith(b"second")
+            stream.cancel()
+
+
+def test_many_observers_read_a_new_leader_with_little_memory():
+    """Its value would need 1,000 MB."""
+    with filled(8000, WITH_LITTLE_MEMORY) as (server, client, growth):
+        client.call("KV/Put", key=b"e/1")
+        client.call("KV/Put", key=b"e/2", value=bytes(MB))
+        with unread(server, "/v3electionpb.Election/Observe", "v3electionpb.LeaderRequest", {"name": b"e"}, count=1000):
+            assert wait_until(lambda: server.metric("etcd_debugging_mvcc_watcher_total") == 1000)
+            range_count = server.metric("etcd_mvcc_range_total")
+            client.call("KV/DeleteRange", key=b"e/1")
+            assert wait_until(lambda: server.metric("etcd_mvcc_range_total") >= range_count + 1000, 60)
+            assert growth() < 240
+
+
+def test_a_short_range_stream_does_not_fail_because_of_the_budget():
+    with filled(MB, WITH_LITTLE_MEMORY) as (server, client, _):
+        client.call("KV/Put", key=b"e/1", value=bytes(MB))
+        client.call("KV/Put", key=b"short", value=b"value")
+        with unread_observers(server):
+            assert wait_until(lambda: server.metric(USED) >= 128 * MB)
+            stream = client.channel.unary_stream("/etcdserverpb.KV/RangeStream")(encode("etcdserverpb.RangeRequest", {"key": b"short"}), timeout=60)
+            assert b"value" in next(stream)
