@@ -124,7 +124,10 @@ extension ClusterSimulation {
         try committed.check(node)
         try restarts.check(node)
         try member.logSize.check(node)
-        if node.state.raft.role == .leader { try committed.leads(node.memberID, in: node.state.raft.term) }
+        if node.state.raft.role == .leader {
+            try committed.leads(node.memberID, in: node.state.raft.term)
+            noteCommits(of: node)
+        }
         host.schedule(now: now)
         if host.isSleepless { throw SimulationFailure("\(host.name) never sleeps, and does nothing") }
     }
@@ -138,9 +141,18 @@ extension ClusterSimulation {
         for number in watches.indices { watches[number].clients.markReady(ready) }
     }
 
+    /// A configuration takes effect when it is applied. A leader whose entries wait for its backend therefore commits
+    /// with an older one than its followers have.
+    private func noteCommits(of leader: Node) {
+        let last = leader.state.raft.log.committedIndex.rawValue
+        for index in stride(from: committed.lastIndex.rawValue + 1, through: last, by: 1)
+        where committingVoters[index] == nil {
+            committingVoters[index] = leader.state.raft.configuration.voters
+        }
+    }
+
     private func noteApplied(_ member: SimulatedMember, _ host: SimulatedHost) throws(SimulationFailure) {
         let entries = member.takeAppliedEntries()
-        defer { host.voters = member.node.state.raft.configuration.voters }
         guard !entries.isEmpty else { return }
         var isNews = false
         for entry in entries {
@@ -177,7 +189,8 @@ extension ClusterSimulation {
         let index = LogIndex(entry.index)
         // The applied entries may include a configuration change, so the earlier or the current configuration must have
         // a quorum.
-        let configurations = [host.voters, member.node.state.raft.configuration.voters]
+        var configurations = [host.voters, member.node.state.raft.configuration.voters]
+        if let voters = committingVoters.removeValue(forKey: entry.index) { configurations.append(voters) }
         for voters in configurations {
             let holders = voters.count { voter in
                 hosts.contains { $0.id.rawValue == voter && $0.isDurable(index, entry.term) }

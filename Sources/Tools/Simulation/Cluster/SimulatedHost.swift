@@ -47,8 +47,8 @@ final class SimulatedHost {
     var isRemoved = false
     /// True if a disk fault may stop the member.
     var expectsStop = false
-    /// The voters of the member's configuration at the last check of its applied entries.
-    var voters: [UInt64] = []
+    /// The voters of the member's configuration at the last check.
+    private(set) var voters: [UInt64] = []
     /// The voters of each configuration that the last process used or had in its log.
     private var lastVoters: [[UInt64]] = []
     /// The ID that the cluster has given to a member that joins; nil for the initial members.
@@ -367,6 +367,7 @@ final class SimulatedHost {
         guard let member else { return }
         let node = member.node
         durableBase = max(durableBase, node.state.raft.log.compactedIndex)
+        voters = node.state.raft.configuration.voters
         for position in completionTimes.indices where completionTimes[position] == Self.idle {
             guard let actor = SimulatedMember.Actor(rawValue: position), member.isRunnable(actor) else { continue }
             schedule(actor, now: now)
