@@ -228,7 +228,7 @@ def test_short_records_through_the_gateway_are_complete_or_rejected():
         assert 200 in list(pool.map(status, range(5)))
 
 
-def unread(server, path, request_type, request, count=1, source=""):
+def unread(server, path, request_type, request, count=1, source="", start=START):
     """Returns a connection with calls, from which nothing is read."""
     host, port = server.endpoint.split(":")
     connection = socket.create_connection((host, int(port)), timeout=60, source_address=(source, 0))
@@ -236,7 +236,7 @@ def unread(server, path, request_type, request, count=1, source=""):
         connection.sendall(b"POST %s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s" % (path.encode(), len(request), request))
     else:
         block, body = headers({**REQUEST, ":path": path}), message(encode(request_type, request))
-        connection.sendall(START + b"".join(call(2 * number + 1, block, body) for number in range(count)))
+        connection.sendall(start + b"".join(call(2 * number + 1, block, body) for number in range(count)))
     return connection
 
 

@@ -5,9 +5,13 @@ import time
 import pytest
 
 from support.capacity import WITH_LITTLE_MEMORY
+from support.http2 import PREFACE, SETTINGS, frame
 from support.messages import encode
 from support.servers import wait_until
 from test_response_budget import ALL_KEYS, MB, USED, filled, unread
+
+# The default window of 64 KiB stops a response, which the buffers of its socket could otherwise take as a whole.
+SMALL_WINDOW = PREFACE + frame(SETTINGS, 0, 0, b"")
 
 
 @contextlib.contextmanager
@@ -15,7 +19,7 @@ def unread_observers(server):
     """Observes the election `e` from many addresses, because one client cannot use up the budget."""
     with contextlib.ExitStack() as stack:
         for number in range(2, 202):
-            stack.enter_context(unread(server, "/v3electionpb.Election/Observe", "v3electionpb.LeaderRequest", {"name": b"e"}, 1, f"127.0.0.{number}"))
+            stack.enter_context(unread(server, "/v3electionpb.Election/Observe", "v3electionpb.LeaderRequest", {"name": b"e"}, 1, f"127.0.0.{number}", SMALL_WINDOW))
         yield
 
 
@@ -38,7 +42,7 @@ def test_a_client_that_does_not_read_leaves_room_for_others(path, request_type, 
         client.call("KV/Put", key=b"e/1", value=bytes(MB))
         with contextlib.ExitStack() as stack:
             for _ in range(300):
-                stack.enter_context(unread(server, path, request_type, fields, source="127.0.0.2"))
+                stack.enter_context(unread(server, path, request_type, fields, source="127.0.0.2", start=SMALL_WINDOW))
             assert wait_until(lambda: server.metric(USED) > 60 * MB)
             end = time.monotonic() + 2
             while time.monotonic() < end:
