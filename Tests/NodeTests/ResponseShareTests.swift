@@ -74,7 +74,7 @@ import Testing
     /// The length of a message is unknown when it is admitted.
     @Test(arguments: [0, 20, 80]) func aMessageThatTakesTheRestOfTheBudgetGivesWayToOthers(responseCount: Int) {
         #expect(reserve(as: "greedy", messageCount: responseCount))
-        let streams = [responseCount == 0 ? 49 : 35, 51, 51].compactMap { count in
+        let streams = [25, 75, 75].compactMap { count in
             let stream = call(of: "greedy")
             return send(on: stream, Bytes(repeating: 0, count: count * Self.messageByteCount)) ? stream : nil
         }
@@ -85,9 +85,23 @@ import Testing
         #expect(member.discarded == streams.suffix(1))
     }
 
+    @Test(arguments: [10, 20, 33, 45, 49]) func messagesOfEqualLengthAreNotReplaced(count: Int) {
+        while send(on: call(of: "honest"), Bytes(repeating: 0, count: count * Self.messageByteCount)) {}
+        #expect(reserve(as: "modest", messageCount: 30))
+        member.pump()
+        #expect(member.discarded.isEmpty)
+    }
+
+    @Test(arguments: [(20, 100), (96, 32)]) func theActualLengthOfJSONDecidesAboutTheShare(estimate: Int, count: Int) {
+        let stream = RequestToken(CallID(index: CallID.firstGatewayIndex, generation: 0))
+        #expect(send(on: stream, Bytes(repeating: 0, count: estimate * Self.messageByteCount / 4)))
+        member.complete(.charge(charges[0], .resized(count * Self.messageByteCount)))
+        #expect(reserve(as: "other", messageCount: 70) == (count == 100))
+    }
+
     @Test func greedyClientsApproachEqualShares() {
         let clients = ["first", "second", "third"]
-        #expect(clients.map(flood) == [53, 24, 12])
+        #expect(clients.map(flood) == [53, 23, 12])
         let unread = (0..<300).flatMap { _ in readOldest() }.suffix(charges.count)
         for client in clients { #expect((24...26).contains(unread.count { origins[$0]?.client == client })) }
     }
@@ -101,9 +115,9 @@ import Testing
 
     @Test func aSharedMessageCountsOnceAndOnlyForTheClientsThatHaveNotReadIt() {
         let message = Bytes(repeating: 0, count: 30 * Self.messageByteCount)
-        #expect(send(on: call(of: "fast"), message) && reserve(as: "other", messageCount: 30))
+        #expect(send(on: call(of: "fast"), message) && reserve(as: "other", messageCount: 5))
         #expect((0..<10).allSatisfy { _ in send(on: call(of: "slow"), message) })
-        #expect(reserve(as: "other", messageCount: 20) && readOldest().isEmpty)
+        #expect(reserve(as: "other", messageCount: 45) && readOldest().isEmpty)
         #expect(send(on: call(of: "fast")) && !send(on: call(of: "slow")))
     }
 

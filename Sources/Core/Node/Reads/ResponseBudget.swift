@@ -274,7 +274,7 @@ package final class ResponseBudget: Component {
 
     /// Returns whether a stream may build its next message.
     func admitsMessage(on stream: RequestToken) -> Bool {
-        if usedByteCount < settings.maxByteCount / 2 || Canary.streamsExceedBudget.isChosen { return true }
+        if usedByteCount < settings.maxByteCount / 3 || Canary.streamsExceedBudget.isChosen { return true }
         // The message only moves memory that is charged already.
         if holds[stream] != nil { return true }
         return usedByteCount < settings.maxByteCount
@@ -351,12 +351,18 @@ package final class ResponseBudget: Component {
         charges[lastID] = charge
         count(charge, sign: 1)
         timers.insert(Timer(time: state.now + settings.readNanoseconds, id: lastID))
-        if let account = charge.account, shares.isExcessive(account.client, maxByteCount: settings.maxByteCount) {
-            reached(.responseExceededShare)
-            change(lastID) { $0.isExcessive = true }
-            replaceable.append(lastID)
-        }
+        checkShare(of: lastID)
         return lastID
+    }
+
+    /// Determines whether a new or resized charge is excessive.
+    private func checkShare(of id: ChargeID) {
+        guard let charge = charges[id], let account = charge.account,
+            shares.isExcessive(account.client, maxByteCount: settings.maxByteCount) != charge.isExcessive
+        else { return }
+        reached(.responseExceededShare)
+        change(id) { $0.isExcessive.toggle() }
+        if !charge.isReplaceable { replaceable.append(id) }
     }
 
     /// Handles the report of a transport about a charge.
@@ -374,7 +380,9 @@ package final class ResponseBudget: Component {
         let growth = byteCount - charge.byteCount
         guard growth <= 0 || makeRoom(for: growth) else { return discard(id) }
         // A charge can have replaced itself.
-        if charges[id]?.phase != .discarded { change(id) { $0.byteCount = byteCount } }
+        guard charges[id]?.phase != .discarded else { return }
+        change(id) { $0.byteCount = byteCount }
+        checkShare(of: id)
     }
 
     /// Frees the memory and the view of a message.

@@ -15,6 +15,8 @@ struct ResponseLedger {
 
     var isEmpty: Bool { bodies.isEmpty && usedByteCount == 0 && protectedByteCount == 0 }
 
+    var meanProtectedByteCount: Int { protectedByteCount / max(1, bodies.count) }
+
     func contains(_ body: ResponseBudget.ChargeID) -> Bool { bodies[body] != nil }
 
     /// Adds a holder of a body, or subtracts it.
@@ -69,7 +71,9 @@ struct ResponseShares {
 
         /// Streams can wait, so they receive only half of the memory. A long list does not delay its client's events.
         func admitsMessage(freeByteCount: Int) -> Bool {
-            streams.protectedByteCount < freeByteCount || Canary.streamsIgnoreShares.isChosen
+            // The next message is probably as long as the earlier ones.
+            streams.protectedByteCount + streams.meanProtectedByteCount < freeByteCount
+                || Canary.streamsIgnoreShares.isChosen
         }
     }
 
