@@ -18,9 +18,12 @@ import Testing
         var isDowngradeEnabled = false
         /// The URL of a member that has missed the starts of the others.
         var outdatedURL: String?
+        /// The number of members that a joining member already knows, by its URL.
+        var knownCounts: [String: Int] = [:]
 
         func response(_ url: String, _ path: String) -> BootstrapResponse {
             guard case (let id, var members)? = members else { return .failed("connection refused") }
+            members = Array(members.prefix(knownCounts[url] ?? .max))
             if url == outdatedURL { for index in members.indices { members[index].clientURLs = [] } }
             let body =
                 switch path {
@@ -199,6 +202,12 @@ import Testing
         #expect(members.map(\.id) == [MemberID(1), MemberID(2), MemberID(3)])
         #expect(members.map(\.name.text) == ["a", "b", "c"] && members.map(\.isLearner) == [true, false, false])
         #expect(node.clusterVersion == EtcdVersion(major: 3, minor: 6))
+    }
+
+    @Test(arguments: 0...2) func anotherJoiningMemberDoesNotPreventAJoin(knownCount: Int) {
+        var cluster = running()
+        cluster.knownCounts["http://10.0.0.2:2380"] = knownCount
+        #expect(failure(member(Self.three, isExisting: true), cluster) == nil)
     }
 
     @Test func aMemberDoesNotJoinMoreLearnersThanItPermits() {

@@ -7,6 +7,9 @@ internal import Replica
 /// The checks of a server that is not a member yet against the members of a running cluster (etcd v3.6
 /// `server/etcdserver/cluster_util.go`).
 struct RunningCluster {
+    /// A member's view of its cluster.
+    private typealias Report = (id: ClusterID, members: [ClusterMember])
+
     let evaluation: Evaluation
 
     /// Timeout in nanoseconds of requests that check whether this member is already part of the cluster.
@@ -41,8 +44,20 @@ struct RunningCluster {
         return nil
     }
 
-    private func members(at urls: [String], isExpected: Bool) -> (id: ClusterID, members: [ClusterMember])? {
-        first(urls, "/members", isExpected: isExpected) { response in
+    /// Returns the first list that is long enough, or else the longest. A member that is joining, too, knows only the
+    /// members in the beginning of the log.
+    private func members(at urls: [String], expectedCount: Int) -> Report? {
+        var reports: [Report] = []
+        for url in urls {
+            guard let report = members(at: url, isExpected: true) else { continue }
+            if report.members.count >= expectedCount { return report }
+            reports.append(report)
+        }
+        return reports.max { $0.members.count < $1.members.count }
+    }
+
+    private func members(at url: String, isExpected: Bool) -> Report? {
+        first([url], "/members", isExpected: isExpected) { response in
             guard let text = response.fields.value(of: PeerHeader.clusterID), let id = UInt64(text, radix: 16),
                 let members = PeerReports.readMembers(response.body),
                 // No cluster has a member without an ID, or two members with the same one.
@@ -55,7 +70,7 @@ struct RunningCluster {
     /// Returns whether any member reports an earlier start. A single member may have missed that start.
     private func hasServed(_ id: MemberID, accordingTo urls: [String]) -> Bool {
         urls.contains { url in
-            members(at: [url], isExpected: false)?.members.contains { $0.id == id && $0.hasServed } == true
+            members(at: url, isExpected: false)?.members.contains { $0.id == id && $0.hasServed } == true
         }
     }
 
@@ -71,7 +86,7 @@ struct RunningCluster {
     /// Gets the cluster ID and the member IDs from the running cluster, to which this member must have been added.
     func join(_ cluster: InitialCluster, _ node: inout NodeSettings) throws(BootstrapError) {
         let others = cluster.urls(except: node.name)
-        guard let found = members(at: others, isExpected: true) else {
+        guard let found = members(at: others, expectedCount: cluster.members.count) else {
             throw BootstrapError(
                 "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs")
         }
@@ -161,7 +176,7 @@ struct RunningCluster {
     }
 
     /// Formats a cluster as Go prints it in etcd's messages.
-    private static func description(of cluster: (id: ClusterID, members: [ClusterMember])) -> String {
+    private static func description(of cluster: Report) -> String {
         let members = cluster.members.map { member in
             "&{ID:\(member.id) RaftAttributes:{PeerURLs:[\(member.peerURLs.map(\.text).joined(separator: " "))] "
                 + "IsLearner:\(member.isLearner)} Attributes:{Name:\(member.name.text) "
