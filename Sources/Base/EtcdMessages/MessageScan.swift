@@ -373,3 +373,16 @@ struct WireCursor {
         position += byteCount
     }
 }
+
+extension [UInt8] {
+    /// Number of fields of an encoded message, without nested ones, up to the first malformed one.
+    package var protobufFieldCount: Int {
+        unsafe withUnsafeBufferPointer { buffer in
+            guard let base = buffer.baseAddress else { return 0 }
+            var cursor = unsafe WireCursor(base: base, position: 0)
+            var fieldCount = 0
+            while (try? cursor.skipField(end: count)) != nil { fieldCount += 1 }
+            return fieldCount
+        }
+    }
+}

@@ -90,6 +90,8 @@ package final class ResponseBudget: Component {
     private static let gatewayFactor = 4
     /// Approximate length in bytes of the field names of a record in JSON.
     private static let jsonRecordByteCount = 72
+    /// Upper bound of the same for an event with two records.
+    private static let jsonEventByteCount = 224
 
     private unowned let state: NodeState
     private let settings: ResponseSettings
@@ -309,9 +311,9 @@ package final class ResponseBudget: Component {
     /// Charges a message of a stream that was admitted. Consecutive messages with the same storage are charged once.
     package func chargeMessage(_ bytes: Bytes, on stream: RequestToken) -> ChargeID {
         if stream.isGateway {
-            // The gateway converts the message for each client, and then reports the length of the JSON. Short events
-            // grow much more than the records of a list.
-            return charge(bytes.count * Self.gatewayFactor, length: bytes.count, stream, .streams)
+            // The gateway converts the message for each client, and then reports the length of the JSON.
+            let json = bytes.count * 4 / 3 + bytes.protobufFieldCount * Self.jsonEventByteCount
+            return charge(min(json, bytes.count * Self.gatewayFactor), length: bytes.count, stream, .streams)
         }
         let shared = lastMessage.flatMap { $0.bytes.sharesStorage(with: bytes) ? $0.body : nil }
         let id = charge(bytes.count, length: bytes.count, stream, .streams, sharing: shared)
