@@ -35,6 +35,12 @@ import Testing
         return true
     }
 
+    private func sendThroughGateway(eventCount: Int, eventByteCount: Int) -> Bool {
+        var writer = ProtoWriter(byteCount: 0)
+        for _ in 0..<eventCount { writer.field(11, bytes: Bytes(repeating: 0, count: eventByteCount)) }
+        return send(on: RequestToken(CallID(index: CallID.firstGatewayIndex, generation: 0)), writer.bytes)
+    }
+
     /// Opens 200 streams, and returns the number that send a message.
     @discardableResult
     private func flood(as client: String) -> Int { (0..<200).count { _ in send(on: call(of: client)) } }
@@ -93,10 +99,20 @@ import Testing
     }
 
     @Test(arguments: [(20, 100), (96, 32)]) func theActualLengthOfJSONDecidesAboutTheShare(estimate: Int, count: Int) {
-        let stream = RequestToken(CallID(index: CallID.firstGatewayIndex, generation: 0))
-        #expect(send(on: stream, Bytes(repeating: 0, count: estimate * Self.messageByteCount / 4)))
+        #expect(sendThroughGateway(eventCount: estimate * Self.messageByteCount / 40, eventByteCount: 8))
         member.complete(.charge(charges[0], .resized(count * Self.messageByteCount)))
         #expect(reserve(as: "other", messageCount: 70) == (count == 100))
+    }
+
+    @Test(arguments: [12, 18, 24], [200, 10_000])
+    func gatewayMessagesOfEqualLengthAreNotReplaced(count: Int, eventByteCount: Int) throws {
+        let eventCount = count * Self.messageByteCount / eventByteCount
+        while sendThroughGateway(eventCount: eventCount, eventByteCount: eventByteCount) {
+            #expect(reserve(as: "modest"))
+            member.complete(.charge(try #require(charges.last), .resized(eventCount * (eventByteCount * 4 / 3 + 72))))
+            member.pump()
+            try #require(member.discarded.isEmpty)
+        }
     }
 
     @Test func greedyClientsApproachEqualShares() {
@@ -154,11 +170,9 @@ import Testing
         #expect(member.replies.suffix(5).map(\.0) == [0, 5, 1, 2, 4].map { tokens[$0] })
     }
 
-    @Test func aStepExecutesFewReadsOfLocks() {
-        var request = RangeRequest()
-        request.key = Bytes(text: "key")
+    @Test(arguments: [false, true]) func aStepExecutesFewReadsOfLocks(isSerializable: Bool) {
         let tokens = (0..<100).map { RequestToken(.lock, $0) }
-        for token in tokens { member.node.reads.range(request, token) }
+        for token in tokens { member.node.reads.readOnlyTxn(TxnRequest(), isSerializable: isSerializable, token) }
         member.pump()
         #expect(tokens.count(where: member.hasResponse) == 32)
     }

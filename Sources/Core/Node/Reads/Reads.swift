@@ -44,7 +44,7 @@ package final class Reads: Component {
         _ request: TxnRequest, isSerializable: Bool, from sender: Sender = .anonymous, _ token: RequestToken
     ) {
         if isSerializable {
-            txns.execute(request, from: sender, token)
+            start(.txn(request, sender, token))
         } else {
             add(.txn(request, sender, token), for: token, deadline: state.requestDeadline)
         }
