@@ -35,6 +35,7 @@ struct ResponseHoarding {
                 for _ in 0...settings.maxByteCount / value.count {
                     if hoardsEvents { watches.append(watch(client: "hoarder")) } else { _ = get(client: "hoarder") }
                 }
+                try member.checkUnreadMessages()
                 try checkBystander()
                 try member.checkUnreadMessages()
                 member.advance(nanoseconds: settings.readNanoseconds / 2)
