@@ -1,4 +1,5 @@
 """Tests how clients share the budget for responses (docs/overload.md)."""
+import concurrent.futures
 import contextlib
 import time
 
@@ -74,6 +75,25 @@ def test_many_observers_read_a_new_leader_with_little_memory():
             client.call("KV/DeleteRange", key=b"e/1")
             assert wait_until(lambda: server.metric("etcd_mvcc_range_total") >= range_count + 1000, 60)
             assert growth() < 240
+
+
+@pytest.mark.parametrize("path, request_type, fields", [
+    ("/v3electionpb.Election/Observe", "v3electionpb.LeaderRequest", {"name": b"e"}),
+    ("/v3lockpb.Lock/Lock", "v3lockpb.LockRequest", {"name": b"e", "lease": 9}),
+], ids=["observers", "locks"])
+def test_calls_share_the_long_key_that_they_watch(path, request_type, fields):
+    """Two copies for each call would need 600 MB."""
+    with filled(8000, WITH_LITTLE_MEMORY) as (server, client, growth):
+        client.call("Lease/LeaseGrant", ID=9, TTL=600)
+        client.call("KV/Put", key=b"e/" + bytes(MB))
+        calls = [client.channel.unary_stream(path)(encode(request_type, fields), timeout=120) for _ in range(300)]
+        with concurrent.futures.ThreadPoolExecutor(len(calls)) as pool:
+            for call in calls:
+                pool.submit(next, call)
+            are_watching = wait_until(lambda: server.metric("etcd_debugging_mvcc_watcher_total") == len(calls), 60)
+            for call in calls:
+                call.cancel()
+        assert are_watching and growth() < 240
 
 
 def test_a_short_range_stream_does_not_fail_because_of_the_budget():

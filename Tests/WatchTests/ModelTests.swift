@@ -10,7 +10,7 @@ import Testing
 /// Thousands of random writes, compactions, watches and slow clients, compared with a simple history by the nine
 /// guarantees. All limits are low, so that they are reached often.
 @Suite struct ModelTests {
-    @Test(arguments: 1...16 as ClosedRange<UInt64>)
+    @Test(arguments: 1...24 as ClosedRange<UInt64>)
     func watchesKeepTheNineGuarantees(seed: UInt64) throws {
         let model = try WatchModel(seed: seed)
         for _ in 0..<1500 { try model.turn() }
@@ -19,7 +19,7 @@ import Testing
     }
 
     /// The same with a member that is sometimes isolated and then receives a snapshot.
-    @Test(arguments: 1...16 as ClosedRange<UInt64>)
+    @Test(arguments: 1...24 as ClosedRange<UInt64>)
     func watchesKeepTheNineGuaranteesAcrossSnapshots(seed: UInt64) throws {
         let model = try WatchModel(seed: seed, cutOffPercent: 3)
         for _ in 0..<1500 { try model.turn() }
@@ -74,6 +74,9 @@ private final class WatchModel {
         settings.heldByteCount = 100 + entropy.below(1000)
         settings.heldEventCount = 1 + entropy.below(8)
         settings.fragmentByteCount = 300
+        if seed > 8 {
+            settings.grouping = .init(matchCount: entropy.below(8), memberCount: 1 + entropy.below(3))
+        }
         if seed % 4 == 0 { settings.deferredRunCount = 1 }
         if seed % 2 == 0 { (settings.heldByteCount, settings.sharedHeldByteCount) = (settings.heldByteCount / 4, 400) }
         bench = try WatchBench(settings: settings)

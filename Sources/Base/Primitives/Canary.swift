@@ -110,6 +110,8 @@
     case heldEventsExceedLimit
     /// A watcher continues after a revision that was too large to be held.
     case deferredRevisionSkipped
+    /// The watchers of a group do not receive the events of their proxy.
+    case groupedWatchersMissEvents
     /// Watchers receive progress notifications while they still read history (rule 9; etcd 15220).
     case progressOvertakesEvents
     /// A slow watcher sends events that are newer than a progress notification behind them (rule 9).

@@ -161,6 +161,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case watchBlockedInScan
     /// A revision from history was too large to be held.
     case watchRevisionDeferred
+    /// A proxy replaced the watchers of a key for the rest of a revision.
+    case watchersGrouped
     /// A queued progress notification was dropped, because a watcher fell behind.
     case watchProgressDropped
     /// Events of a watcher waited, because a progress notification with an earlier revision was queued.

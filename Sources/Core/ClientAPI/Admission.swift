@@ -354,8 +354,11 @@ extension EtcdServices {
         }
     }
 
-    /// Continues streams that wait for the budget for responses. Each message is charged before the next turn.
-    package func resumeStreams() { executeForOneTurn(next: { node.responses.resumeStream() }, streamReady) }
+    /// Continues streams that wait for memory or time. Each message is charged before the next turn.
+    package func resumeStreams() {
+        node.watches.beginRound()
+        executeForOneTurn(next: { node.watches.hasTime ? node.responses.resumeStream() : nil }, streamReady)
+    }
 
     /// Returns the client name of a request in the node, for fair queueing.
     func clientName(of token: RequestToken) -> String { call(of: token).map(identity) ?? "member" }

@@ -50,12 +50,12 @@ extension WatchHub {
         scanCount += 1
         // The job has skipped the keys of all other watchers.
         for watcher in lateList.watchers where !watcher.isInJob { watcher.blockedScan = scanCount }
+        var revision = job.start
         for (head, record) in outcome.changes {
-            matches.removeAll(keepingCapacity: true)
-            late.collect(head.key, into: &matches)
+            if exchange(&revision, with: head.revision.main) != head.revision.main { endRevision(start: job.start) }
             unsafe hold(head, record.span.bytes, start: job.start)
         }
-        matches.removeAll(keepingCapacity: true)
+        endRevision(start: job.start)
         finishScan(from: job.start, through: outcome.end)
         for watcher in jobWatchers { watcher.isInJob = false }
         jobWatchers = []
@@ -89,15 +89,14 @@ extension WatchHub {
     }
 
     /// Replaces the held events of a revision with their positions. The scan adds the other positions of this revision.
-    private func beginDeferral(at revision: Revision, of watcher: Watcher) {
-        let keptCount = watcher.held.lastIndex { $0.revision < revision.main }.map { $0 + 1 } ?? 0
+    private func beginDeferral(at revision: Int64, of watcher: Watcher) {
+        let keptCount = watcher.held.lastIndex { $0.revision < revision }.map { $0 + 1 } ?? 0
         for held in watcher.held[keptCount...] {
             watcher.recordDeferred(sub: held.event.revision.sub, limit: settings.deferredRunCount)
         }
-        watcher.recordDeferred(sub: revision.sub, limit: settings.deferredRunCount)
         release(watcher.held[keptCount...], of: watcher)
         watcher.held = Array(watcher.held[..<keptCount])
-        watcher.nextRevision = revision.main
+        watcher.nextRevision = revision
     }
 
     private func becomeDeferred(_ watcher: Watcher) {
@@ -121,6 +120,7 @@ extension WatchHub {
             for run in runs where !Canary.deferredRevisionSkipped.isChosen {
                 try mvcc.scanHistory(from: revision, sub: run.lowerBound) { head, record in
                     guard head.revision <= Revision(main: revision, sub: run.upperBound) else { return false }
+                    messageCost += Self.eventCost + record.byteCount
                     guard watcher.covers(head.key), watcher.wants(isDeletion: head.isDeletion, revision: revision)
                     else {
                         return true
@@ -188,37 +188,56 @@ extension WatchHub {
         var slice = WatchSlice(settings)
         var revision = start - 1
         var stop: Int64?
-        try mvcc.scanHistory(from: start) { head, record in
-            if head.revision.main != revision {
-                guard !slice.isSpent else {
-                    stop = head.revision.main
-                    return false
+        do {
+            defer { endRevision(start: start) }
+            try mvcc.scanHistory(from: start) { head, record in
+                if head.revision.main != revision {
+                    guard !slice.isSpent else {
+                        stop = head.revision.main
+                        return false
+                    }
+                    endRevision(start: start)
+                    revision = head.revision.main
                 }
-                revision = head.revision.main
+                slice.countRecord(byteCount: record.byteCount)
+                hold(head, record, start: start)
+                // Watchers that cannot hold the event also count, because checking them takes as much time.
+                slice.matchCount += matches.count
+                return true
             }
-            slice.countRecord(byteCount: record.byteCount)
-            matches.removeAll(keepingCapacity: true)
-            late.collect(head.key, into: &matches)
-            // Watchers that cannot hold the event also count, because checking them takes as much time.
-            slice.matchCount += matches.count
-            hold(head, record, start: start)
-            return true
         }
-        matches.removeAll(keepingCapacity: true)
         sparseRevision = slice.isSparse ? stop : nil
         finishScan(from: start, through: stop.map { $0 - 1 } ?? mvcc.currentRevision)
     }
 
-    /// Holds a change for each watcher in `matches` that takes part in this scan and wants the change. If the watcher's
-    /// stream is full, the watcher leaves the scan at this revision.
+    private func takesPart(_ watcher: Watcher, start: Int64) -> Bool {
+        watcher.nextRevision >= start && watcher.blockedScan != scanCount
+    }
+
+    /// Defers the scanned revision for the watchers whose proxies have found events in it.
+    private func endRevision(start: Int64) {
+        matches.removeAll(keepingCapacity: true)
+        for group in late.endRevision() where !group.proxy.deferredRuns.isEmpty {
+            let revision = group.proxy.nextRevision
+            for watcher in group.members where takesPart(watcher, start: start) {
+                if watcher.deferredRuns.isEmpty, watcher.nextRevision <= revision {
+                    beginDeferral(at: revision, of: watcher)
+                }
+                guard watcher.nextRevision == revision else { continue }
+                for run in group.proxy.deferredRuns { watcher.recordDeferred(run, limit: settings.deferredRunCount) }
+            }
+        }
+    }
+
+    /// Sets `matches`, and holds a change for each of them that takes part in this scan and wants the change. If the
+    /// watcher's stream is full, the watcher leaves the scan at this revision.
     private func hold(_ head: KeyEvent.Head, _ record: RawSpan, start: Int64) {
         let revision = head.revision.main
+        late.match(head.key, revision: revision, limits: settings.grouping, into: &matches)
         if Canary.watcherSkippedAtCompaction.isChosen, revision == checkedCompaction { return }
         var event: WatchEvent?
         for watcher in matches
-        where watcher.nextRevision >= start && watcher.blockedScan != scanCount
-            && watcher.wants(isDeletion: head.isDeletion, revision: revision)
-        {
+        where takesPart(watcher, start: start) && watcher.wants(isDeletion: head.isDeletion, revision: revision) {
             guard watcher.deferredRuns.isEmpty else {
                 if revision == watcher.nextRevision {
                     watcher.recordDeferred(sub: head.revision.sub, limit: settings.deferredRunCount)
@@ -234,10 +253,11 @@ extension WatchHub {
             }
             let shared = event ?? WatchEvent(event: KeyEvent(head, record: Bytes(copying: record)))
             event = shared
-            if hasRoom(for: shared, on: watcher.stream) {
+            if watcher.state != .proxy, hasRoom(for: shared, on: watcher.stream) {
                 hold(shared, for: watcher)
             } else {
-                beginDeferral(at: head.revision, of: watcher)
+                beginDeferral(at: revision, of: watcher)
+                watcher.recordDeferred(sub: head.revision.sub, limit: settings.deferredRunCount)
             }
         }
     }

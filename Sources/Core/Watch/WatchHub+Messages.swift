@@ -5,21 +5,29 @@ internal import Primitives
 
 /// Messages are created when a stream can send one. They contain all events that the watcher has at that time.
 extension WatchHub {
+    /// The time to examine, read or encode an event, in bytes that could be encoded instead.
+    static let eventCost = 256
+
     /// Returns the next message of a stream, an encoded `WatchResponse` without its header. Returns nil if there is
     /// none; the stream is then announced again when it has a message.
     ///
     /// - Parameters:
     ///   - maxByteCount: Maximum length of a message, or of all its fragments together.
     ///   - shortByteCount: Returns nil unless the message is certainly shorter than this. The stream then stays
-    ///     announced, and the caller must try again.
+    ///     announced, and the caller must try again. It is evaluated for each item, because many
+    ///     searches can find nothing.
     /// - Throws: `.store` if a record cannot be read. `responseTooLarge`, after which the stream must be closed.
-    package func nextMessage(_ id: WatchStreamID, maxByteCount: Int = .max, shortByteCount: Int? = nil)
+    package func nextMessage(
+        _ id: WatchStreamID, maxByteCount: Int = .max, shortByteCount: @autoclosure () -> Int? = nil
+    )
         throws(MVCCError) -> EncodedResponse?
     {
         guard let stream = streams[id] else { return nil }
         if let fragment = stream.fragments.popFirst() { return fragment }
         while true {
-            if let shortByteCount, let item = stream.firstItem, !isShort(item, byteCount: shortByteCount) { return nil }
+            if let limit = shortByteCount(), let item = stream.firstItem, !isShort(item, byteCount: limit) {
+                return nil
+            }
             guard let item = stream.takeFirst() else { break }
             if let message = try message(item, on: stream, maxByteCount) { return message }
         }
@@ -184,7 +192,10 @@ extension WatchHub {
             guard batch.admits(watcher.held[position].revision) else { break }
             guard batch.byteCount <= maxByteCount else { throw .etcd(.responseTooLarge) }
             var event = watcher.held[position]
-            if watcher.wantsPrevious { event.previous = try mvcc.previousRecord(of: event.event) }
+            if watcher.wantsPrevious {
+                event.previous = try mvcc.previousRecord(of: event.event)
+                messageCost += Self.eventCost + (event.previous?.count ?? 0)
+            }
             batch.append(event, byteCount: event.byteCount(withPrevious: watcher.wantsPrevious))
         }
         release(watcher.held[..<batch.events.count], of: watcher)
@@ -231,6 +242,7 @@ extension WatchHub {
         watcher.unlistedSequences = nil
         for sequence in range {
             let event = log[sequence]
+            messageCost += Self.eventCost
             guard watcher.covers(event.event.key),
                 watcher.wants(isDeletion: event.event.isDeletion, revision: event.revision)
             else { continue }
@@ -276,6 +288,7 @@ extension WatchHub {
 
     private func body(_ events: ArraySlice<WatchEvent>, for watcher: Watcher, isFragment: Bool) -> Bytes {
         let byteCount = events.reduce(16) { $0 + $1.byteCount(withPrevious: watcher.wantsPrevious) }
+        messageCost += byteCount + events.count * Self.eventCost
         var writer = ProtoWriter(byteCount: byteCount)
         if watcher.id != 0 { writer.field(2, varint: UInt64(bitPattern: watcher.id)) }
         if isFragment { writer.field(7, varint: 1) }

@@ -58,6 +58,8 @@ package final class WatchHub {
     var nextNotice = UInt64.max
     var watcherCount = 0
     var sentEventCount: UInt64 = 0
+    /// The work of all calls of `nextMessage`: the encoded bytes, and `eventCost` for each step of an event.
+    package internal(set) var messageCost = 0
     /// Reusable buffer for the watchers that match an event. It avoids an allocation for each event.
     var matches: [Watcher] = []
 
@@ -209,7 +211,7 @@ package final class WatchHub {
         case .deferred:
             deferredCount -= 1
             watcher.stream.lateCount -= 1
-        case .compacted, .closed: break
+        case .compacted, .closed, .proxy: break
         }
     }
 
@@ -241,10 +243,10 @@ package final class WatchHub {
     package func publish(_ changes: [RecordChange]) throws(MVCCError) {
         guard live.count > 0 else { return }
         var exceedsLog = false
+        defer { for group in live.endRevision() { passLogEvents(to: group) } }
         for change in changes {
             let event = try KeyEvent(change)
-            matches.removeAll(keepingCapacity: true)
-            live.collect(event.key, into: &matches)
+            live.match(event.key, revision: event.revision.main, limits: settings.grouping, into: &matches)
             if !matches.isEmpty { try publish(event, readsPrevious: !exceedsLog) }
             exceedsLog = exceedsLog || log.byteCount > settings.maxLogByteCount
             // The watchers then read the revision from history.
@@ -273,8 +275,19 @@ package final class WatchHub {
         }
     }
 
+    /// Passes the events that a proxy has noted to its watchers.
+    private func passLogEvents(to group: WatcherIndex.Group) {
+        guard group.proxy.hasLogEvents else { return }
+        for watcher in group.members where watcher.nextRevision <= group.proxy.lastLogRevision {
+            if !watcher.hasLogEvents { waitingCount += 1 }
+            watcher.recordEvents(of: group.proxy)
+            enqueueEvents(of: watcher)
+        }
+        forgetLogEvents(group.proxy)
+    }
+
     func enqueueEvents(of watcher: Watcher) {
-        guard !watcher.isQueued else { return }
+        guard !watcher.isQueued, watcher.state != .proxy else { return }
         watcher.isQueued = true
         enqueue(.events(watcher, through: nil), on: watcher.stream)
     }

@@ -2,6 +2,14 @@ internal import Primitives
 
 /// Settings for watches: first those that an operator can change, then limits for time and memory.
 package struct WatchSettings: Equatable, Sendable {
+    /// The limits from which on watchers form groups (`WatcherIndex`).
+    package struct Grouping: Equatable, Sendable {
+        /// Number of matching watchers in a revision, summed over its keys.
+        package var matchCount = 250_000
+        /// Number of watchers of ranges that match one key.
+        package var memberCount = 8
+    }
+
     /// Interval between two progress notifications of a watch that requested them, in nanoseconds
     /// (`--watch-progress-notify-interval`). The actual interval is up to 10 % longer.
     package var progressIntervalNanoseconds: UInt64 = 600_000_000_000
@@ -18,11 +26,14 @@ package struct WatchSettings: Equatable, Sendable {
     package var logEventCount = 16_384
     /// Maximum number of log events whose sequence numbers a watch stores. To find further events, it searches the log.
     package var notedEventCount = 32
+    package var grouping = Grouping()
 
     /// Length of a message in bytes from which on no further revision is added.
     package var messageByteCount = 256 << 10
     /// Maximum number of revisions in a message.
     package var messageRevisionCount = 1000
+    /// Cost in bytes (`WatchHub.messageCost`) after which long messages wait for the next round of the event loop.
+    package var roundCost = 32 << 20
 
     /// Maximum number of records that one slice of a history scan reads.
     package var sliceRecordCount = 1000

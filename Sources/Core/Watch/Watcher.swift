@@ -10,16 +10,17 @@ internal import Primitives
 /// - **deferred**: its next revision was too large to be held. It reads this revision when its stream can send it.
 /// - **compacted**: a compaction removed revisions that it needs. Only its ID remains until the client cancels it.
 /// - **closed**: it was canceled, or its stream was closed.
+/// - **proxy**: it belongs to no client, and notes the events of a `WatcherIndex.Group`.
 final class Watcher {
     enum State {
-        case live, catchingUp, deferred, compacted, closed
+        case live, catchingUp, deferred, compacted, closed, proxy
     }
 
     let stream: WatchStream
     let id: Int64
-    let lower: Bytes
+    private(set) var lower: Bytes
     /// The exclusive upper bound of the keys; nil if there is none.
-    let upper: Bytes?
+    private(set) var upper: Bytes?
     /// True if the watch covers only the key `lower`.
     let isSingleKey: Bool
     let wantsPrevious: Bool
@@ -87,6 +88,26 @@ final class Watcher {
         self.nextRevision = nextRevision
     }
 
+    /// Creates a proxy, which wants every event of a revision that one of these watchers of ranges may want.
+    convenience init(proxyFor members: [Watcher], revision: Int64) {
+        var request = WatchCreateRequest()
+        request.key = members.map(\.lower).min { $0.precedes($1) } ?? []
+        let uppers = members.compactMap(\.upper)
+        request.rangeEnd = (uppers.count == members.count ? uppers.max { $0.precedes($1) } : nil) ?? [0]
+        request.prevKv = members.contains(where: \.wantsPrevious)
+        if members.allSatisfy(\.skipsPuts) { request.filters.append(.noPut) }
+        if members.allSatisfy(\.skipsDeletions) { request.filters.append(.noDelete) }
+        let stream = WatchStream(id: WatchStreamID(rawValue: 0), nextNotice: .max)
+        self.init(WatchRequestDetails(request), id: 0, stream: stream, nextRevision: revision)
+        state = .proxy
+    }
+
+    /// Uses the memory of another watcher's bounds, which must be equal.
+    func shareBounds(with other: Watcher) {
+        lower = other.lower
+        upper = other.upper
+    }
+
     /// True if there are unsent events that need no search.
     var hasEvents: Bool { !held.isEmpty || hasLogEvents || state == .deferred }
     var hasLogEvents: Bool { !logSequences.isEmpty || unlistedSequences != nil }
@@ -117,13 +138,25 @@ final class Watcher {
         }
     }
 
-    /// Notes the next event of the deferred revision. Once there are `limit` runs, it extends the last one.
-    func recordDeferred(sub: Int64, limit: Int) {
-        guard let last = deferredRuns.last, last.upperBound + 1 == sub || deferredRuns.count >= limit else {
-            return deferredRuns.append(sub...sub)
-        }
-        deferredRuns[deferredRuns.count - 1] = last.lowerBound...sub
+    /// Notes that all events of a proxy in the log may be its own.
+    func recordEvents(of proxy: Watcher) {
+        guard let first = proxy.logSequences.first ?? proxy.unlistedSequences?.lowerBound,
+            let last = proxy.unlistedSequences?.upperBound ?? proxy.logSequences.last
+        else { unreachable("the proxy has events") }
+        if !hasLogEvents { nextRevision = proxy.lastLogRevision }
+        lastLogRevision = proxy.lastLogRevision
+        unlistedSequences = (unlistedSequences?.lowerBound ?? first)...last
     }
+
+    /// Notes the next events of the deferred revision. Once there are `limit` runs, it extends the last one.
+    func recordDeferred(_ subs: ClosedRange<Int64>, limit: Int) {
+        guard let last = deferredRuns.last, last.upperBound + 1 == subs.lowerBound || deferredRuns.count >= limit else {
+            return deferredRuns.append(subs)
+        }
+        deferredRuns[deferredRuns.count - 1] = last.lowerBound...subs.upperBound
+    }
+
+    func recordDeferred(sub: Int64, limit: Int) { recordDeferred(sub...sub, limit: limit) }
 
     func takeDeferredRuns() -> [ClosedRange<Int64>] { exchange(&deferredRuns, with: []) }
 

@@ -3,10 +3,24 @@ internal import Primitives
 /// An index from a key to the watchers that cover it: a hash table for single keys, and a tree for ranges.
 ///
 /// The cost of a lookup depends on the number of matching watchers, not on the total number.
+///
+/// A revision with many keys would still cost the product of its keys and their watchers, and cannot be interrupted.
+/// After many matches, the watchers of a key therefore form a group until the end of the revision. Each of them later
+/// searches the events of its group, when its stream has a turn.
 struct WatcherIndex {
+    /// Watchers of ranges with a common key. In the index, a proxy for the union of the ranges replaces them.
+    struct Group {
+        let proxy: Watcher
+        /// Watchers of clients, or the proxies of earlier groups.
+        let members: [Watcher]
+    }
+
     private var singles: [Bytes: WatcherList] = [:]
     private var ranges = WatcherRangeTree()
     private(set) var count = 0
+    private var groups: [Group] = []
+    /// Number of matches in the current revision.
+    private var matchCount = 0
 
     mutating func insert(_ watcher: Watcher) {
         count += 1
@@ -23,14 +37,45 @@ struct WatcherIndex {
             ranges.remove(watcher)
             return
         }
-        singles[watcher.lower]?.remove(watcher)
-        if singles[watcher.lower]?.isEmpty == true { singles[watcher.lower] = nil }
+        guard var list = singles.removeValue(forKey: watcher.lower) else { unreachable("the watcher was inserted") }
+        list.remove(watcher)
+        if !list.isEmpty { singles[watcher.lower] = list }
     }
 
-    /// Appends the watchers that cover a key to `found`.
-    func collect(_ key: Bytes, into found: inout [Watcher]) {
+    /// Sets `found` to the watchers and proxies that cover a key. `endRevision` must follow before any other change.
+    mutating func match(_ key: Bytes, revision: Int64, limits: WatchSettings.Grouping, into found: inout [Watcher]) {
+        found.removeAll(keepingCapacity: true)
         if let list = singles[key] { found += list.watchers }
+        let singleCount = found.count
         ranges.collect(key, into: &found)
+        defer { matchCount += found.count }
+        guard matchCount >= limits.matchCount, found.count - singleCount >= limits.memberCount else { return }
+        // Proxies form their own groups. One wide range would otherwise widen the searches of all other watchers.
+        let kinds = [false, true].map { isProxy in found[singleCount...].filter { ($0.state == .proxy) == isProxy } }
+        found.removeSubrange(singleCount...)
+        for kind in kinds { found += kind.count < limits.memberCount ? kind : [group(kind, revision: revision)] }
+    }
+
+    /// Replaces watchers with a proxy, and returns it.
+    private mutating func group(_ members: [Watcher], revision: Int64) -> Watcher {
+        reached(.watchersGrouped)
+        let proxy = Watcher(proxyFor: members, revision: revision)
+        for member in members { ranges.remove(member) }
+        ranges.insert(proxy)
+        groups.append(Group(proxy: proxy, members: members))
+        return proxy
+    }
+
+    /// Dissolves and returns the groups. A proxy appears as a member before its own group.
+    mutating func endRevision() -> [Group] {
+        matchCount = 0
+        guard !groups.isEmpty else { return [] }
+        let ended = Array(exchange(&groups, with: []).reversed())
+        for group in ended {
+            ranges.remove(group.proxy)
+            for member in group.members { ranges.insert(member) }
+        }
+        return Canary.groupedWatchersMissEvents.isChosen ? ended.map { Group(proxy: $0.proxy, members: []) } : ended
     }
 }
 
@@ -53,6 +98,8 @@ struct WatcherList {
     var count: Int { watchers.count }
 
     mutating func append(_ watcher: Watcher) {
+        // Thousands of short calls of locks and elections can watch the same long key.
+        if role == .index, let first = watchers.first { watcher.shareBounds(with: first) }
         watcher[position: role] = watchers.count
         watchers.append(watcher)
     }

@@ -45,4 +45,19 @@ import Watch
         member.settle()
         #expect(member.error(call) == message && member.node.watches.counters.streamCount == 0)
     }
+
+    /// Each observer decodes the whole revision, but keeps only its first event.
+    @Test func theObserversOfALargeRevisionTakeTurns() throws {
+        let member = try TestMember.forLocks(leaseCount: 0)
+        let observers = (0..<20).map { _ in member.observe("e") }
+        var txn = LockRequests.putIfMissing(Bytes(text: "e/1"), [], .none)
+        txn.success += LockRequests.putIfMissing(Bytes(text: "e/2"), Bytes(repeating: 0, count: 1 << 20), .none).success
+        _ = member.client.startUnary(EtcdMethod.txn.path, message: txn.encoded())
+        for _ in 0..<20 {
+            let eventCount = member.node.watches.counters.sentEventCount
+            member.turn()
+            #expect(member.node.watches.counters.sentEventCount - eventCount <= 2 * 4)
+        }
+        for observer in observers { #expect(try member.leaders(observer).map(\.kv?.key.text) == ["e/1"]) }
+    }
 }

@@ -7,12 +7,18 @@ package import Watch
 /// Serves watches. The shell takes messages: it requests the next one after `streamReady`, and whenever the transport
 /// of the stream has accepted the previous one. A client that stops reading therefore uses no further memory.
 package final class Watches: Component {
+    /// Cost of a message that the lock manager decodes, relative to its encoding.
+    private static let decodingFactor = 8
+
     private let state: NodeState
     private let hub: WatchHub
+    /// The `messageCost` of the hub from which on long messages wait for the next round.
+    private var maxCost: Int
 
     init(_ state: NodeState) {
         self.state = state
         hub = WatchHub(mvcc: state.mvcc, settings: state.settings.watchSettings)
+        maxCost = state.settings.watches.roundCost
     }
 
     /// Metrics of watches.
@@ -65,18 +71,28 @@ package final class Watches: Component {
         hub.acceptsRequests(WatchStreamID(stream))
     }
 
+    /// Begins a round of the event loop. One revision can give thousands of streams a long message.
+    package func beginRound() { maxCost = hub.messageCost + state.settings.watches.roundCost }
+
+    /// Whether this round may build a further long message. Otherwise its stream waits like those without memory.
+    package var hasTime: Bool { hub.messageCost < maxCost }
+
     /// Returns the next message for a stream whose transport can accept one; nil if there is none. `streamReady` then
     /// reports the next one.
     package func nextMessage(_ stream: RequestToken) -> EncodedResponse? {
         guard !state.isStopped else { return nil }
         // A short message needs no charge, so clients that fill the budget do not delay it.
         let isAdmitted = state.responses.admitsMessage(on: stream)
+        let startCost = hub.messageCost
         do throws(MVCCError) {
             let message = try hub.nextMessage(
                 WatchStreamID(stream), maxByteCount: state.responses.maxMessageByteCount(on: stream),
-                shortByteCount: isAdmitted ? nil : state.responses.minLargeByteCount(on: stream))
+                shortByteCount: isAdmitted && hasTime ? nil : state.responses.minLargeByteCount(on: stream))
             state.responses.hold(byteCount: hub.fragmentByteCount(of: WatchStreamID(stream)), on: stream)
-            if !isAdmitted, message == nil, hub.hasQueuedItems(WatchStreamID(stream)) {
+            if stream.requester == .lock, let message {
+                maxCost -= Self.decodingFactor * max(message.body.count, hub.messageCost - startCost)
+            }
+            if !isAdmitted || !hasTime, message == nil, hub.hasQueuedItems(WatchStreamID(stream)) {
                 state.responses.suspend(stream)
             }
             return message

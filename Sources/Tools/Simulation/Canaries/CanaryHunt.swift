@@ -91,7 +91,7 @@ package struct CanaryHunt: Sendable {
             case .readsAreNotConfirmed, .usageKeepsReplacedRecords, .applyDependsOnRequester: Self(.cluster, 10)
             case .compareEndsWithSlice, .staleIndexTrusted, .lentViewsReleasedEarly: Self(.member, 30, "large-keys=1")
             case .watcherSkippedAtCompaction: Self(.member, 100, "compactions=40,watches=6")
-            case .watcherOutlivesCompaction, .deferredRevisionSkipped: Self(.member, 30)
+            case .watcherOutlivesCompaction, .deferredRevisionSkipped, .groupedWatchersMissEvents: Self(.member, 30)
             case .heldEventsExceedLimit: Self(.member, 30, "value-bytes=40000,watches=3")
             case .progressOvertakesEvents, .eventsOvertakeProgress, .futureWatchSendsEarly: Self(.member, 10)
             case .watchersSkipInstalledChanges, .watchersRepeatInstalledChanges:

@@ -43,6 +43,9 @@ package struct SimulationSettings: Equatable, Sendable {
         settings.maxLogByteCount = 25_000
         settings.logEventCount = 20
         settings.notedEventCount = 3
+        settings.grouping.matchCount = 2
+        settings.grouping.memberCount = 2
+        settings.roundCost = 4000
         settings.messageByteCount = 2000
         settings.messageRevisionCount = 5
         settings.sliceRecordCount = 10
