@@ -29,8 +29,8 @@ import Testing
             index.match(Bytes(text: "\(number)"), revision: 1, limits: .init(matchCount: 1000), into: &found)
             return found.count
         }
-        #expect((1000..<3000).map(matchCount).reduce(0, +) < 1000 + 16 * 2000)
-        #expect(index.endRevision().flatMap(\.members).count { $0.state != .proxy } > 1000 - 8)
+        #expect((1000..<3000).map(matchCount).reduce(0, +) < 1000 + 32 * 2000)
+        #expect(index.endRevision().flatMap(\.members).count { $0.state != .proxy } > 1000 - 32)
         #expect(matchCount(1999) == 1000)
     }
 
@@ -41,8 +41,8 @@ import Testing
         let puts = (0..<100).map { RequestOp.put("k\($0)") }
         if isLate { try bench.txn(puts) }
         for stream in 1...2 as ClosedRange<UInt64> { bench.open(stream) }
-        for _ in 0..<50 {
-            bench.create(WatchCreateRequest("k", to: "l", from: 2) { $0.filters = [.noPut] }, on: 1)
+        for number in 0..<50 {
+            bench.create(WatchCreateRequest("k", to: "l\(number)", from: 2) { $0.filters = [.noPut] }, on: 1)
             #expect(try bench.next(1)?.created == true)
         }
         bench.create(WatchCreateRequest("k", to: "l", from: 2), on: 2)
@@ -53,15 +53,19 @@ import Testing
         #expect(try bench.drain(1).isEmpty && bench.drain(2).map(\.events.count) == [0, 100])
     }
 
-    @Test func aWideRangeWidensOnlyTheSearchesOfOneGroup() throws {
+    /// The events of the narrow ranges are far apart.
+    @Test func watchersOfOtherEventsDoNotWidenASearch() throws {
         var settings = WatchSettings()
         settings.grouping.matchCount = 0
         let bench = try WatchBench(settings: settings)
         bench.open(1)
-        bench.create(WatchCreateRequest("0", to: "a"), on: 1)
-        for number in 800..<1600 { bench.create(WatchCreateRequest("\(number / 8)/", to: "\(number / 8)0"), on: 1) }
-        try bench.txn((100..<200).map { .put("\($0)/key") })
-        #expect(try bench.drain(1).flatMap(\.events).count == 900)
-        #expect(bench.hub.messageCost < 4 * 900 * WatchHub.eventCost)
+        bench.create(WatchCreateRequest("a", to: "z"), on: 1)
+        for _ in 0..<50 {
+            bench.create(WatchCreateRequest("a", to: "b"), on: 1)
+            bench.create(WatchCreateRequest("a", to: "z") { $0.filters = [.noPut] }, on: 1)
+        }
+        try bench.txn([.put("a1")] + (0..<98).map { .put("b\($0)") } + [.put("a2")])
+        #expect(try bench.drain(1).flatMap(\.events).count == 200)
+        #expect(bench.hub.messageCost < 2 * 200 * WatchHub.eventCost)
     }
 }

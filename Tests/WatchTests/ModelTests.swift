@@ -75,7 +75,7 @@ private final class WatchModel {
         settings.heldEventCount = 1 + entropy.below(8)
         settings.fragmentByteCount = 300
         if seed > 8 {
-            settings.grouping = .init(matchCount: entropy.below(8), memberCount: 1 + entropy.below(3))
+            settings.grouping = .init(matchCount: entropy.below(8), watcherCount: 1 + entropy.below(5))
         }
         if seed % 4 == 0 { settings.deferredRunCount = 1 }
         if seed % 2 == 0 { (settings.heldByteCount, settings.sharedHeldByteCount) = (settings.heldByteCount / 4, 400) }

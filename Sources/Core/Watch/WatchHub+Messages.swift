@@ -243,9 +243,7 @@ extension WatchHub {
         for sequence in range {
             let event = log[sequence]
             messageCost += Self.eventCost
-            guard watcher.covers(event.event.key),
-                watcher.wants(isDeletion: event.event.isDeletion, revision: event.revision)
-            else { continue }
+            guard watcher.wants(event) else { continue }
             guard batch.admits(event.revision) else {
                 watcher.unlistedSequences = sequence...range.upperBound
                 return

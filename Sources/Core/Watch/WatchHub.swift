@@ -277,10 +277,18 @@ package final class WatchHub {
 
     /// Passes the events that a proxy has noted to its watchers.
     private func passLogEvents(to group: WatcherIndex.Group) {
-        guard group.proxy.hasLogEvents else { return }
-        for watcher in group.members where watcher.nextRevision <= group.proxy.lastLogRevision {
-            if !watcher.hasLogEvents { waitingCount += 1 }
-            watcher.recordEvents(of: group.proxy)
+        let revision = group.proxy.lastLogRevision
+        for watcher in group.members where watcher.nextRevision <= revision {
+            let hadEvents = watcher.hasLogEvents
+            for sequence in group.proxy.logSequences where sequence < log.firstSequence || watcher.wants(log[sequence])
+            {
+                watcher.recordEvent(sequence, revision: revision, limit: settings.notedEventCount)
+            }
+            if let unlisted = group.proxy.unlistedSequences {
+                watcher.recordEvents(among: unlisted, revision: revision)
+            }
+            guard watcher.hasLogEvents else { continue }
+            if !hadEvents { waitingCount += 1 }
             enqueueEvents(of: watcher)
         }
         forgetLogEvents(group.proxy)

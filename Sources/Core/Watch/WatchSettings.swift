@@ -7,7 +7,7 @@ package struct WatchSettings: Equatable, Sendable {
         /// Number of matching watchers in a revision, summed over its keys.
         package var matchCount = 250_000
         /// Number of watchers of ranges that match one key.
-        package var memberCount = 8
+        package var watcherCount = 32
     }
 
     /// Interval between two progress notifications of a watch that requested them, in nanoseconds

@@ -119,6 +119,16 @@ final class Watcher {
         revision >= nextRevision && !(isDeletion ? skipsDeletions : skipsPuts)
     }
 
+    func wants(_ event: WatchEvent) -> Bool {
+        covers(event.event.key) && wants(isDeletion: event.event.isDeletion, revision: event.revision)
+    }
+
+    /// Returns whether the range and the filters of another watcher are the same.
+    func wantsSameEvents(as other: Watcher) -> Bool {
+        skipsPuts == other.skipsPuts && skipsDeletions == other.skipsDeletions && lower == other.lower
+            && upper == other.upper
+    }
+
     func covers(_ key: Bytes) -> Bool {
         if isSingleKey { return key == lower }
         guard !key.precedes(lower) else { return false }
@@ -138,14 +148,11 @@ final class Watcher {
         }
     }
 
-    /// Notes that all events of a proxy in the log may be its own.
-    func recordEvents(of proxy: Watcher) {
-        guard let first = proxy.logSequences.first ?? proxy.unlistedSequences?.lowerBound,
-            let last = proxy.unlistedSequences?.upperBound ?? proxy.logSequences.last
-        else { unreachable("the proxy has events") }
-        if !hasLogEvents { nextRevision = proxy.lastLogRevision }
-        lastLogRevision = proxy.lastLogRevision
-        unlistedSequences = (unlistedSequences?.lowerBound ?? first)...last
+    /// Notes further events of the log's last revision, of which any may be its own.
+    func recordEvents(among sequences: ClosedRange<Int>, revision: Int64) {
+        if !hasLogEvents { nextRevision = revision }
+        lastLogRevision = revision
+        unlistedSequences = (unlistedSequences ?? sequences).lowerBound...sequences.upperBound
     }
 
     /// Notes the next events of the deferred revision. Once there are `limit` runs, it extends the last one.

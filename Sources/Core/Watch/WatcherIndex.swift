@@ -5,13 +5,13 @@ internal import Primitives
 /// The cost of a lookup depends on the number of matching watchers, not on the total number.
 ///
 /// A revision with many keys would still cost the product of its keys and their watchers, and cannot be interrupted.
-/// After many matches, the watchers of a key therefore form a group until the end of the revision. Each of them later
+/// After many matches, the watchers of a key therefore form groups until the end of the revision. Each of them later
 /// searches the events of its group, when its stream has a turn.
 struct WatcherIndex {
     /// Watchers of ranges with a common key. In the index, a proxy for the union of the ranges replaces them.
     struct Group {
         let proxy: Watcher
-        /// Watchers of clients, or the proxies of earlier groups.
+        /// Can contain the proxies of earlier groups.
         let members: [Watcher]
     }
 
@@ -49,15 +49,30 @@ struct WatcherIndex {
         let singleCount = found.count
         ranges.collect(key, into: &found)
         defer { matchCount += found.count }
-        guard matchCount >= limits.matchCount, found.count - singleCount >= limits.memberCount else { return }
-        // Proxies form their own groups. One wide range would otherwise widen the searches of all other watchers.
-        let kinds = [false, true].map { isProxy in found[singleCount...].filter { ($0.state == .proxy) == isProxy } }
-        found.removeSubrange(singleCount...)
-        for kind in kinds { found += kind.count < limits.memberCount ? kind : [group(kind, revision: revision)] }
+        guard matchCount >= limits.matchCount, found.count - singleCount >= limits.watcherCount else { return }
+        var distinct = Self.classes(of: found[singleCount...]).map { group($0, revision: revision) }
+        // A union is the last resort, because each member must then search the events of all.
+        if 2 * distinct.count > limits.watcherCount { distinct = [group(distinct, revision: revision)] }
+        found.replaceSubrange(singleCount..., with: distinct)
     }
 
-    /// Replaces watchers with a proxy, and returns it.
+    /// Partitions watchers by the events that they want. Those with equal ranges must be adjacent.
+    private static func classes(of watchers: ArraySlice<Watcher>) -> [[Watcher]] {
+        var classes: [[Watcher]] = []
+        for watcher in watchers {
+            // A range has at most four combinations of filters.
+            if let index = classes.indices.suffix(4).last(where: { classes[$0][0].wantsSameEvents(as: watcher) }) {
+                classes[index].append(watcher)
+            } else {
+                classes.append([watcher])
+            }
+        }
+        return classes
+    }
+
+    /// Replaces several watchers with a proxy, and returns it. Returns a single watcher unchanged.
     private mutating func group(_ members: [Watcher], revision: Int64) -> Watcher {
+        if members.count == 1 { return members[0] }
         reached(.watchersGrouped)
         let proxy = Watcher(proxyFor: members, revision: revision)
         for member in members { ranges.remove(member) }

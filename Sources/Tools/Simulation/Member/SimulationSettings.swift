@@ -44,7 +44,7 @@ package struct SimulationSettings: Equatable, Sendable {
         settings.logEventCount = 20
         settings.notedEventCount = 3
         settings.grouping.matchCount = 2
-        settings.grouping.memberCount = 2
+        settings.grouping.watcherCount = 2
         settings.roundCost = 4000
         settings.messageByteCount = 2000
         settings.messageRevisionCount = 5
