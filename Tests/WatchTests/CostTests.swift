@@ -68,4 +68,15 @@ import Testing
         #expect(try bench.drain(1).flatMap(\.events).count == 200)
         #expect(bench.hub.messageCost < 2 * 200 * WatchHub.eventCost)
     }
+
+    @Test func longKeysFormGroupsSooner() {
+        var index = WatcherIndex()
+        let stream = WatchStream(id: WatchStreamID(rawValue: 1), nextNotice: .max)
+        let details = WatchRequestDetails(WatchCreateRequest("a", to: "b"))
+        for _ in 0..<100 { index.insert(Watcher(details, id: 0, stream: stream, nextRevision: 1)) }
+        var found: [Watcher] = []
+        let key = Bytes(repeating: UInt8(ascii: "a"), count: 100_000)
+        for _ in 0..<10 { index.match(key, revision: 1, limits: .init(), into: &found) }
+        #expect(found.count == 1)
+    }
 }

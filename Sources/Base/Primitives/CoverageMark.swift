@@ -113,6 +113,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case nodeTooManyRequests
     /// Committed entries waited, because the uncommitted changes of the backend used too much memory.
     case nodeApplyPaused
+    /// Committed entries waited for the next round, because the earlier ones had too many watchers.
+    case nodeApplyInterrupted
     /// A start committed the backend between two entries, for the same reason.
     case nodeReplayCommitted
     /// A proposal was rejected, because the pending proposals used too much memory.

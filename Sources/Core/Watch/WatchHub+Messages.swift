@@ -242,7 +242,7 @@ extension WatchHub {
         watcher.unlistedSequences = nil
         for sequence in range {
             let event = log[sequence]
-            messageCost += Self.eventCost
+            messageCost += Self.eventCost + event.event.key.count
             guard watcher.wants(event) else { continue }
             guard batch.admits(event.revision) else {
                 watcher.unlistedSequences = sequence...range.upperBound

@@ -42,13 +42,16 @@ struct WatcherIndex {
         if !list.isEmpty { singles[watcher.lower] = list }
     }
 
+    /// Returns the number of matches as which one match of a key counts. Its comparisons can read the whole key.
+    static func weight(of key: Bytes) -> Int { 1 + key.count / 256 }
+
     /// Sets `found` to the watchers and proxies that cover a key. `endRevision` must follow before any other change.
     mutating func match(_ key: Bytes, revision: Int64, limits: WatchSettings.Grouping, into found: inout [Watcher]) {
         found.removeAll(keepingCapacity: true)
         if let list = singles[key] { found += list.watchers }
         let singleCount = found.count
         ranges.collect(key, into: &found)
-        defer { matchCount += found.count }
+        defer { matchCount += found.count * Self.weight(of: key) }
         guard matchCount >= limits.matchCount, found.count - singleCount >= limits.watcherCount else { return }
         var distinct = Self.classes(of: found[singleCount...]).map { group($0, revision: revision) }
         // A union is the last resort, because each member must then search the events of all.

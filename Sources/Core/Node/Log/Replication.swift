@@ -4,6 +4,7 @@ internal import EtcdMessages
 internal import MVCC
 internal import Primitives
 internal import Raft
+internal import Watch
 
 /// Runs Raft: writes new entries to the log, exchanges messages with the other members, and applies committed entries.
 ///
@@ -109,7 +110,9 @@ final class Replication: Component {
         apply(round.committedEntries)
         // The store does not show that the waiting entries are committed, and `--force-new-cluster` must keep them.
         // After a restart, a sole voter could not commit the removal of the other voter again.
-        if exchange(&hasBecomeSoleVoter, with: false) || backend.isFull { state.log.syncCommitIndex() }
+        let hasWaitingEntries =
+            backend.isFull || round.committedEntries.last?.index ?? 0 > state.raft.log.appliedIndex.rawValue
+        if exchange(&hasBecomeSoleVoter, with: false) || hasWaitingEntries { state.log.syncCommitIndex() }
         guard !state.isStopped else { return }
         reads.receive(round.readStates)
         peerSnapshots.request(for: round.snapshotRequests)
@@ -129,10 +132,18 @@ final class Replication: Component {
     // MARK: Apply
 
     private func apply(_ entries: [RaftEntry]) {
+        let maxMatchCount = watches.publishedMatchCount + state.settings.watches.batchMatchCount
         for entry in entries where !state.isStopped {
             guard !backend.isFull else {
                 reached(.nodeApplyPaused)
                 state.raft.pauseApplying()
+                break
+            }
+            guard watches.publishedMatchCount < maxMatchCount else {
+                reached(.nodeApplyInterrupted)
+                // Raft returns the remaining entries with its next effects.
+                state.raft.pauseApplying()
+                state.raft.resumeApplying()
                 break
             }
             do throws(ApplyError) {

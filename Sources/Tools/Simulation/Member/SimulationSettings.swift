@@ -45,6 +45,7 @@ package struct SimulationSettings: Equatable, Sendable {
         settings.notedEventCount = 3
         settings.grouping.matchCount = 2
         settings.grouping.watcherCount = 2
+        settings.batchMatchCount = 4
         settings.roundCost = 4000
         settings.messageByteCount = 2000
         settings.messageRevisionCount = 5
