@@ -93,15 +93,18 @@ extension ClusterSimulation {
     func drain(_ position: Int) throws(SimulationFailure) {
         let host = hosts[position]
         guard let member = host.member else { return }
-        // Applied entries are processed before responses, so that the history contains a write before its client
-        // receives the response.
-        for revocation in member.takeRevocations() { leases.isProposed(revocation, now: now) }
-        // The history of a cluster takes the order of transactions from the committed log.
-        _ = member.takeLateTransactions()
-        try noteApplied(member, host)
-        for (token, result) in try member.takeResults() { try handleResult(token, result, host) }
-        try takeSnapshots(member)
-        try notifyStreams(of: member, at: position)
+        // The member takes a step when a client reads, and can then apply further entries.
+        repeat {
+            // Applied entries are processed before responses, so that the history contains a write before its
+            // client receives the response.
+            for revocation in member.takeRevocations() { leases.isProposed(revocation, now: now) }
+            // The history of a cluster takes the order of transactions from the committed log.
+            _ = member.takeLateTransactions()
+            try noteApplied(member, host)
+            for (token, result) in try member.takeResults() { try handleResult(token, result, host) }
+            try takeSnapshots(member)
+            try notifyStreams(of: member, at: position)
+        } while member.hasAppliedEntries
         for (number, response) in member.takeHealthResponses() {
             try handleHealth(CallNumber(rawValue: number), response, host)
         }

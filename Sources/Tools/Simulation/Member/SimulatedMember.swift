@@ -233,6 +233,8 @@ final class SimulatedMember {
         return outgoing
     }
 
+    var hasAppliedEntries: Bool { !appliedEntries.isEmpty }
+
     /// Returns the entries applied since the last call, in order.
     func takeAppliedEntries() -> [RaftEntry] {
         if appliedEntries.isEmpty { return [] }
