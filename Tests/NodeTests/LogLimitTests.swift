@@ -8,6 +8,7 @@ import Raft
 import SimulatedPlatform
 import Store
 import Testing
+import Watch
 
 /// The memory of entries and changes that wait for a disk.
 @Suite struct LogLimitTests {
@@ -144,6 +145,37 @@ import Testing
         cluster.stalledLogs = []
         cluster.settle()
         #expect(leader.node.state.raft.log.pendingByteCount == 0)
+    }
+
+    @Test func aFollowerLimitsItsLogWhileWatchersDelayItsEntries() throws {
+        var settings = TestCluster.settings
+        (settings.watches.batchMatchCount, settings.maxPendingLogByteCount) = (1, 30_000)
+        let cluster = try TestCluster.ready(settings: settings)
+        defer { cluster.close() }
+        let (leader, follower) = (try cluster.theLeader(), try cluster.followers()[0])
+        _ = watch(follower, "key")
+        cluster.isolate(follower)
+        for _ in 0..<100 {
+            leader.put("key", Bytes(repeating: 1, count: 1000))
+            cluster.settle()
+        }
+        var log: RaftLog { follower.node.state.raft.log }
+        for _ in 0..<10 {
+            var append = RaftMessage()
+            (append.type, append.from, append.to) = (
+                .app, leader.node.memberID.rawValue, follower.node.memberID.rawValue
+            )
+            (append.term, append.logTerm) = (leader.node.term.rawValue, log.lastTerm.rawValue)
+            (append.index, append.commit) = (log.lastIndex.rawValue, log.lastIndex.rawValue + 10)
+            append.entries = Array(
+                leader.node.state.raft.log.entries(after: log.lastIndex, through: LogIndex(append.commit)))
+            follower.node.receive(append)
+            follower.pump()
+            while !follower.logJobs.isEmpty { follower.runLog() }
+            #expect(log.pendingByteCount < 42_000 && follower.node.nanosecondsToNextWork(max: 1) == 0)
+        }
+        cluster.heal()
+        try cluster.advance(until: "the follower has caught up") { _ in follower.node.mvcc.currentRevision == 101 }
     }
 
     @Test func aFollowerLimitsItsLogWhileItInstallsASnapshot() throws {

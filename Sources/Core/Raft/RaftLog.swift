@@ -35,7 +35,7 @@ package struct RaftLog {
     package private(set) var committedIndex: LogIndex
     /// The last committed entry returned for application. Invariant: `applied <= released <= committed`.
     private(set) var releasedIndex: LogIndex
-    /// Whether committed entries wait in the log, because the store cannot take them.
+    /// Whether committed entries wait in the log, because the member has no memory or no time for them.
     package internal(set) var isApplyPaused = false
     /// The last applied entry. Less than `compactedIndex` only while a snapshot is being installed. Invariant: never
     /// decreases.

@@ -85,12 +85,15 @@ final class Replication: Component {
     /// synced, so its proposals are collected in Raft until then.
     private var canRun: Bool { !state.log.isWriting || !state.raft.isAlone || Canary.respondsBeforeSync.isChosen }
 
-    var nextDeadline: UInt64 { state.raft.hasEffects && canRun ? 0 : .max }
+    /// Whether committed entries wait only for the next step.
+    private var canResume: Bool { state.raft.log.isApplyPaused && !backend.isFull }
+
+    var nextDeadline: UInt64 { (state.raft.hasEffects || canResume) && canRun ? 0 : .max }
 
     /// Executes Raft's effects. This continues while a batch is being written, except for messages that must wait for
     /// the sync.
     func step() {
-        if !backend.isFull { state.raft.resumeApplying() }
+        if canResume { state.raft.resumeApplying() }
         guard canRun else { return }
         // A new commit index alone starts no batch, because it needs no sync.
         if state.raft.hasEffects { execute(state.raft.takeEffects()) }
@@ -110,8 +113,7 @@ final class Replication: Component {
         apply(round.committedEntries)
         // The store does not show that the waiting entries are committed, and `--force-new-cluster` must keep them.
         // After a restart, a sole voter could not commit the removal of the other voter again.
-        let hasWaitingEntries =
-            backend.isFull || round.committedEntries.last?.index ?? 0 > state.raft.log.appliedIndex.rawValue
+        let hasWaitingEntries = backend.isFull || state.raft.log.isApplyPaused
         if exchange(&hasBecomeSoleVoter, with: false) || hasWaitingEntries { state.log.syncCommitIndex() }
         guard !state.isStopped else { return }
         reads.receive(round.readStates)
@@ -141,9 +143,7 @@ final class Replication: Component {
             }
             guard watches.publishedMatchCount < maxMatchCount else {
                 reached(.nodeApplyInterrupted)
-                // Raft returns the remaining entries with its next effects.
                 state.raft.pauseApplying()
-                state.raft.resumeApplying()
                 break
             }
             do throws(ApplyError) {
