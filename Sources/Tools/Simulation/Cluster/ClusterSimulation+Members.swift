@@ -129,7 +129,7 @@ extension ClusterSimulation {
         try member.logSize.check(node)
         if node.state.raft.role == .leader {
             try committed.leads(node.memberID, in: node.state.raft.term)
-            noteCommits(of: node)
+            noteCommits(of: node, earlierVoters: host.voters)
         }
         host.schedule(now: now)
         if host.isSleepless { throw SimulationFailure("\(host.name) never sleeps, and does nothing") }
@@ -146,11 +146,13 @@ extension ClusterSimulation {
 
     /// A configuration takes effect when it is applied. A leader whose entries wait for its backend therefore commits
     /// with an older one than its followers have.
-    private func noteCommits(of leader: Node) {
+    ///
+    /// - Parameter earlierVoters: Those before its last event, in which it can have committed and then changed them.
+    private func noteCommits(of leader: Node, earlierVoters: [UInt64]) {
         let last = leader.state.raft.log.committedIndex.rawValue
         for index in stride(from: committed.lastIndex.rawValue + 1, through: last, by: 1)
         where committingVoters[index] == nil {
-            committingVoters[index] = leader.state.raft.configuration.voters
+            committingVoters[index] = [earlierVoters, leader.state.raft.configuration.voters]
         }
     }
 
@@ -193,7 +195,7 @@ extension ClusterSimulation {
         // The applied entries may include a configuration change, so the earlier or the current configuration must have
         // a quorum.
         var configurations = [host.voters, member.node.state.raft.configuration.voters]
-        if let voters = committingVoters.removeValue(forKey: entry.index) { configurations.append(voters) }
+        configurations += committingVoters.removeValue(forKey: entry.index) ?? []
         for voters in configurations {
             let holders = voters.count { voter in
                 hosts.contains { $0.id.rawValue == voter && $0.isDurable(index, entry.term) }

@@ -21,8 +21,8 @@ package final class ClusterSimulation {
     var hosts: [SimulatedHost] = []
     var network: SimulatedNetwork<ClusterPacket>
     var committed = CommittedLog()
-    /// The voters with which a leader has committed the entries that no member has applied yet, by index.
-    var committingVoters: [UInt64: [UInt64]] = [:]
+    /// The voters of a leader before and after it committed the entries that no member has applied yet, by index.
+    var committingVoters: [UInt64: [[UInt64]]] = [:]
     var restarts = RestartChecker()
     var clients: ClusterHistory
     var leases: ClusterLeases
