@@ -28,7 +28,7 @@ package struct WatchSettings: Equatable, Sendable {
     package var notedEventCount = 32
     package var grouping = Grouping()
     /// Number of matches (`WatchHub.publishedMatchCount`) after which the event loop interrupts a batch of entries.
-    package var batchMatchCount = 2_000_000
+    package var batchMatchCount = 500_000
 
     /// Length of a message in bytes from which on no further revision is added.
     package var messageByteCount = 256 << 10
