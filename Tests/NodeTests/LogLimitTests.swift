@@ -114,6 +114,61 @@ import Watch
         #expect(member.node.applier.leases.exists(LeaseID(7)))
     }
 
+    /// Grants lease 7 for five seconds, and fills the backend of the leader, which it returns.
+    private func delayLeader(of cluster: TestCluster) throws -> TestMember {
+        let leader = try cluster.theLeader()
+        var grant = LeaseGrantRequest()
+        (grant.id, grant.ttl) = (7, 5)
+        _ = leader.propose(Proposal(.leaseGrant, grant))
+        cluster.stalledStores = [leader.node.memberID]
+        for _ in 0..<5 {
+            leader.put("key", Bytes(repeating: 1, count: 10_000))
+            cluster.settle()
+        }
+        try #require(leader.node.state.raft.log.isApplyPaused)
+        return leader
+    }
+
+    private var clusterWithSmallBackends: NodeSettings {
+        var settings = TestCluster.settings
+        (settings.commitByteCount, settings.maxFrozenTableCount) = (10_000, 3)
+        return settings
+    }
+
+    @Test func leasesAreRenewedWhileEntriesWait() throws {
+        let cluster = try TestCluster.ready(settings: clusterWithSmallBackends)
+        defer { cluster.close() }
+        let leader = try delayLeader(of: cluster)
+        for member in try [leader] + cluster.followers() {
+            let token = member.token()
+            member.node.leases.keepAlive(LeaseID(7), token)
+            cluster.advance(milliseconds: 3000)
+            let reply = member.reply(to: token)
+            #expect(try LeaseKeepAliveResponse(decoding: #require(reply).get().body).ttl == 5)
+        }
+        #expect(try cluster.followers().allSatisfy { $0.node.applier.leases.exists(LeaseID(7)) })
+    }
+
+    @Test(arguments: [false, true]) func aRenewalStillWaitsForARevocationOrAQuorum(isRevoked: Bool) throws {
+        let cluster = try TestCluster.ready(settings: clusterWithSmallBackends)
+        defer { cluster.close() }
+        let leader = try delayLeader(of: cluster)
+        var revocation = LeaseRevokeRequest()
+        revocation.id = 7
+        if isRevoked { _ = try cluster.followers()[0].propose(Proposal(.leaseRevoke, revocation)) }
+        cluster.settle()
+        if !isRevoked { cluster.isolate(leader) }
+        let token = leader.token()
+        leader.node.leases.keepAlive(LeaseID(7), token)
+        cluster.advance(milliseconds: 300)
+        #expect(leader.reply(to: token) == nil)
+        cluster.stalledStores = []
+        cluster.heal()
+        cluster.advance(milliseconds: 1000)
+        let response = try LeaseKeepAliveResponse(decoding: #require(leader.reply(to: token)).get().body)
+        #expect(response.ttl == (isRevoked ? 0 : 5))
+    }
+
     @Test func leasesExpireWhileEntriesWait() throws {
         let member = try TestMember.ready(settings: smallBackend)
         var grant = LeaseGrantRequest()

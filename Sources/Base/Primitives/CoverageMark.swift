@@ -91,6 +91,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case nodeLeaseClockStopped
     /// A renewal arrived after its lease had expired.
     case nodeRenewalTooLate
+    /// A renewal did not wait for committed entries, whose application was paused.
+    case nodeRenewalOvertookEntries
     /// A renewal was completed before an earlier renewal of its stream.
     case renewalCompletedEarly
     /// Revoking an expired lease failed and was retried.

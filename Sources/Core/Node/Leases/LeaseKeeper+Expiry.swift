@@ -34,8 +34,7 @@ extension LeaseKeeper {
             let id = expired.removeFirst()
             guard let index = expiredIndex(of: id) else { continue }
             // A client may already have seen the end of the lease at another member, and have granted it again.
-            guard !committedRevocations.contains(id, in: state.raft.log) || Canary.waitingRevocationsIgnored.isChosen
-            else {
+            guard !hasCommittedRevocation(of: id) else {
                 reached(.nodeRevocationPostponed)
                 clock.retry(index)
                 continue
@@ -49,6 +48,11 @@ extension LeaseKeeper {
                 Proposal(.leaseRevoke, request), asLeaderIn: term, isPatient: true
             ) { [unowned self] result in revocationCompleted(id, in: term, result) }
         }
+    }
+
+    /// Returns whether a revocation of a lease is committed, but this leader has not applied it.
+    func hasCommittedRevocation(of id: LeaseID) -> Bool {
+        committedRevocations.contains(id, in: state.raft.log) && !Canary.waitingRevocationsIgnored.isChosen
     }
 
     /// Returns the index of a lease if it is still expired. It may have been revoked and granted again since.

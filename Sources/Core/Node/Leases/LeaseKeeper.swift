@@ -9,7 +9,7 @@ internal import Raft
 /// Granting and revoking are ordinary proposals.
 ///
 /// Only the leader knows when a lease expires. A renewal therefore waits, like a linearizable read, until this member
-/// has confirmed its leadership and applied all committed entries. Proposals that only a leader may make are dropped if
+/// has confirmed its leadership and knows all committed entries. Proposals that only a leader may make are dropped if
 /// the term has changed (ordering rule 8). Other members forward their clients' requests to the leader.
 package final class LeaseKeeper: Component {
     /// A request that only the leader can serve. It comes from a client of this member, or from another member on
@@ -160,7 +160,24 @@ package final class LeaseKeeper: Component {
 
     /// Serves a request if this member is the leader, and forwards it otherwise.
     private func route(_ request: Request) {
-        if state.isLeader { serveAfterCommittedEntries(request) } else { forward(request) }
+        guard state.isLeader else { return forward(request) }
+        guard request.kind == .renewal, state.raft.log.isApplyPaused, let term = clock.term else {
+            return serveAfterCommittedEntries(request)
+        }
+        renewBeforeEntries(request, in: term)
+    }
+
+    /// Renews a lease that could expire while committed entries wait, unless one of them may grant or revoke it (like
+    /// `FastLeaseKeepAlive` in etcd v3.7 `server/etcdserver/v3_server.go`).
+    private func renewBeforeEntries(_ renewal: Request, in term: Term) {
+        reads.afterReadIndex(for: renewal.token, deadline: renewal.deadline) { [unowned self] result in
+            if case .failure(let failure) = result { return readFailed(renewal, failure) }
+            guard state.isLeader(in: term), let index = state.applier.leases.index(of: renewal.id),
+                !hasCommittedRevocation(of: renewal.id)
+            else { return serveAfterCommittedEntries(renewal) }
+            reached(.nodeRenewalOvertookEntries)
+            renew(renewal, at: index)
+        }
     }
 
     private func serveAfterCommittedEntries(_ request: Request) {
@@ -172,9 +189,15 @@ package final class LeaseKeeper: Component {
         reads.afterCommittedEntries(for: request.token, deadline: request.deadline) { [unowned self] result in
             switch result {
             case .success: action()
-            case .failure(.leaderChanged): forward(request)
-            case .failure(.timeout): state.reject(request.token, state.hasLeader ? .timeout : .noLeader)
+            case .failure(let failure): readFailed(request, failure)
             }
+        }
+    }
+
+    private func readFailed(_ request: Request, _ failure: PendingReads.Failure) {
+        switch failure {
+        case .leaderChanged: forward(request)
+        case .timeout: state.reject(request.token, state.hasLeader ? .timeout : .noLeader)
         }
     }
 

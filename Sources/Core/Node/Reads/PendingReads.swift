@@ -47,6 +47,7 @@ struct PendingReads {
         var key: Key
         var deadline: UInt64
         var readsStore: Bool
+        var needsEntries: Bool
     }
 
     /// Reads in the order of their arrival. Their deadlines are not sorted, because a read keeps its deadline when it
@@ -63,12 +64,14 @@ struct PendingReads {
             deadline = min(deadline, read.deadline)
         }
 
-        mutating func takeExpired(now: UInt64) -> [Waiting] {
-            guard deadline <= now else { return [] }
-            let expired = reads.filter { $0.deadline <= now }
-            reads.removeAll { $0.deadline <= now }
+        mutating func takeExpired(now: UInt64) -> [Waiting] { deadline <= now ? take { $0.deadline <= now } : [] }
+
+        mutating func take(where isTaken: (Waiting) -> Bool) -> [Waiting] {
+            let taken = reads.filter(isTaken)
+            if taken.isEmpty { return [] }
+            reads.removeAll(where: isTaken)
             deadline = reads.reduce(.max) { min($0, $1.deadline) }
-            return expired
+            return taken
         }
     }
 
@@ -121,11 +124,12 @@ struct PendingReads {
     /// - Parameters:
     ///   - token: The request whose cancellation removes the read; nil if there is none.
     ///   - deadline: Time at which the read fails, in nanoseconds of the monotonic clock.
-    mutating func add(_ read: Read, for token: RequestToken?, deadline: UInt64) {
+    ///   - needsEntries: False if the read is ready as soon as its read index is known.
+    mutating func add(_ read: Read, for token: RequestToken?, deadline: UInt64, needsEntries: Bool = true) {
         if token == nil { otherCount += 1 }
         let key = token.map(Key.request) ?? .other(otherCount)
         readsByKey[key] = read
-        arrived.append(Waiting(key: key, deadline: deadline, readsStore: read.readsStore))
+        arrived.append(Waiting(key: key, deadline: deadline, readsStore: read.readsStore, needsEntries: needsEntries))
     }
 
     /// Removes the read of a request, if it has one.
@@ -146,6 +150,7 @@ struct PendingReads {
     /// Records the read index for the reads that requested it. They must see all entries up to `index`.
     mutating func received(_ context: UInt64, index: LogIndex) {
         guard contexts.contains(context) else { return }
+        for read in requested.take(where: { !$0.needsEntries }) { otherBacklog.append((read.key, .success(()))) }
         indexed.append((index, exchange(&requested, with: Group())))
         contexts.removeAll(keepingCapacity: true)
     }

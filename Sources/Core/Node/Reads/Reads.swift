@@ -92,11 +92,18 @@ package final class Reads: Component {
         }
     }
 
-    private func add(_ read: PendingReads.Read, for token: RequestToken?, deadline: UInt64) {
+    /// Like `afterCommittedEntries`, but does not wait until the entries are applied.
+    func afterReadIndex(
+        for token: RequestToken, deadline: UInt64, completion: @escaping (Result<Void, PendingReads.Failure>) -> Void
+    ) {
+        add(.other(completion), for: token, deadline: deadline, needsEntries: false)
+    }
+
+    private func add(_ read: PendingReads.Read, for token: RequestToken?, deadline: UInt64, needsEntries: Bool = true) {
         if pending.isEmpty, let index = state.raft.immediateReadIndex, index <= state.raft.log.appliedIndex {
             return start(read)
         }
-        pending.add(read, for: token, deadline: deadline)
+        pending.add(read, for: token, deadline: deadline, needsEntries: needsEntries)
         // A backlog continues once per step.
         if !pending.hasBacklog { startReads() }
     }
