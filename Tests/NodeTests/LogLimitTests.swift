@@ -149,19 +149,23 @@ import Watch
         #expect(try cluster.followers().allSatisfy { $0.node.applier.leases.exists(LeaseID(7)) })
     }
 
-    @Test(arguments: [false, true]) func aRenewalStillWaitsForARevocationOrAQuorum(isRevoked: Bool) throws {
+    /// A member of etcd proposes the unknown fields of a request, too.
+    @Test(arguments: [(false, 0), (true, 0), (true, 2000)])
+    func aRenewalStillWaitsForARevocationOrAQuorum(isRevoked: Bool, unknownByteCount: Int) throws {
         let cluster = try TestCluster.ready(settings: clusterWithSmallBackends)
         defer { cluster.close() }
         let leader = try delayLeader(of: cluster)
-        var revocation = LeaseRevokeRequest()
-        revocation.id = 7
-        if isRevoked { _ = try cluster.followers()[0].propose(Proposal(.leaseRevoke, revocation)) }
+        var revocation = ProtoWriter(byteCount: 0)
+        revocation.field(1, varint: 7)
+        revocation.field(15, bytes: Bytes(repeating: 0, count: unknownByteCount))
+        if isRevoked { _ = try cluster.followers()[0].propose(Proposal(.leaseRevoke, payload: revocation.bytes)) }
         cluster.settle()
         if !isRevoked { cluster.isolate(leader) }
         let token = leader.token()
         leader.node.leases.keepAlive(LeaseID(7), token)
         cluster.advance(milliseconds: 300)
-        #expect(leader.reply(to: token) == nil)
+        let earlyReply = leader.reply(to: token)
+        try #require(earlyReply == nil)
         cluster.stalledStores = []
         cluster.heal()
         cluster.advance(milliseconds: 1000)

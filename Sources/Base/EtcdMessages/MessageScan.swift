@@ -375,13 +375,18 @@ struct WireCursor {
 }
 
 extension [UInt8] {
-    /// Number of fields of an encoded message, without nested ones, up to the first malformed one.
-    package var protobufFieldCount: Int {
+    /// Counts a field of an encoded message, without nested messages, up to the first malformed field.
+    package func protobufFieldCount(number: Int) -> Int {
         unsafe withUnsafeBufferPointer { buffer in
             guard let base = buffer.baseAddress else { return 0 }
             var cursor = unsafe WireCursor(base: base, position: 0)
             var fieldCount = 0
-            while (try? cursor.skipField(end: count)) != nil { fieldCount += 1 }
+            while case var field = cursor, (try? cursor.skipField(end: count)) != nil,
+                let tag = try? field.varint(end: count)
+            {
+                // As in gogo, the number has 32 bits.
+                if Int32(truncatingIfNeeded: tag >> 3) == number { fieldCount += 1 }
+            }
             return fieldCount
         }
     }

@@ -84,13 +84,14 @@ struct CommittedRevocations {
     private var found: Deque<(index: LogIndex, id: LeaseID)> = []
     private var searchedIndex = LogIndex.zero
 
-    /// Returns whether one of them names a lease. Decodes each small entry at most once.
+    /// Returns whether one of them names a lease. Examines each entry at most once.
     ///
     /// - Precondition: No snapshot is being installed.
     mutating func contains(_ id: LeaseID, in log: RaftLog) -> Bool {
         while let first = found.first, first.index <= log.appliedIndex { found.removeFirst() }
         for entry in log.entries(after: max(searchedIndex, log.appliedIndex), through: log.committedIndex) {
-            if entry.type == .normal, let data = entry.data, data.count <= Limits.smallRequestByteCount,
+            if entry.type == .normal, let data = entry.data,
+                data.protobufFieldCount(number: Proposal.Field.leaseRevoke.rawValue) > 0,
                 case .leaseRevoke(let request)? = try? InternalRaftRequest(decoding: data).operation
             {
                 found.append((LogIndex(entry.index), LeaseID(request.id)))
