@@ -16,7 +16,9 @@ package final class Gateway: Sendable {
 
     private struct NoReachableEndpoint: Error {}
 
-    private let group: MultiThreadedEventLoopGroup
+    /// Its threads never stop, because an accepted connection passes between them.
+    private let group = MultiThreadedEventLoopGroup.singleton
+    private let listeners = Mutex<[any Channel]>([])
     private let picker: Mutex<EndpointPicker>
     private let retryNanoseconds: Int64
     private let report: @Sendable (Event) -> Void
@@ -27,7 +29,6 @@ package final class Gateway: Sendable {
     ///   - retryNanoseconds: Time between two attempts to reach inactive endpoints.
     ///   - report: Receives events on any thread.
     package init(endpoints: [GatewayEndpoint], retryNanoseconds: Int64, report: @escaping @Sendable (Event) -> Void) {
-        group = MultiThreadedEventLoopGroup(numberOfThreads: System.coreCount)
         picker = Mutex(EndpointPicker(endpoints))
         self.retryNanoseconds = retryNanoseconds
         self.report = report
@@ -50,13 +51,17 @@ package final class Gateway: Sendable {
         let both = host == "0.0.0.0" ? try? bootstrap.bind(host: "::", port: Int(port)).wait() : nil
         let listener = try both ?? bootstrap.bind(host: host, port: Int(port)).wait()
         let interval = TimeAmount.nanoseconds(retryNanoseconds)
-        listener.eventLoop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { [self] _ in retryInactive() }
+        let retries = listener.eventLoop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { [self] _ in
+            retryInactive()
+        }
+        listener.closeFuture.whenComplete { _ in retries.cancel() }
+        listeners.withLock { $0.append(listener) }
         return UInt16(listener.localAddress?.port ?? 0)
     }
 
-    /// Closes all connections and stops the threads.
+    /// Stops accepting connections. Open ones continue.
     package func close() throws {
-        try group.syncShutdownGracefully()
+        for listener in listeners.withLock({ exchange(&$0, with: []) }) { try listener.close().wait() }
     }
 
     /// Connects a client to a member. The client's connection closes if no member can be reached.
