@@ -347,13 +347,17 @@ import Testing
         #expect(responses.usedByteCount == 0)
     }
 
-    @Test func aMessageForTheGatewayIsChargedForTheJSONOfEachClient() throws {
+    /// Each message has 3,000 bytes.
+    @Test(arguments: [(300, 8, 4 * 3000), (1, 2997, 4000 + 2 * 224)])
+    func aMessageForTheGatewayIsChargedForTheJSONOfEachClient(eventCount: Int, byteCount: Int, charge: Int) throws {
         let member = try member()
-        let (responses, message) = (member.node.responses, Bytes(repeating: 0, count: 3000))
+        var writer = ProtoWriter(byteCount: 3000)
+        for _ in 0..<eventCount { writer.field(11, bytes: Bytes(repeating: 0, count: byteCount)) }
+        let (responses, message) = (member.node.responses, writer.bytes)
         for index in CallID.firstGatewayIndex...CallID.firstGatewayIndex + 1 {
             _ = responses.chargeMessage(message, on: RequestToken(CallID(index: index, generation: 0)))
         }
-        #expect(responses.usedByteCount == 2 * 4 * 3000)
+        #expect(responses.usedByteCount == 2 * charge)
     }
 
     @Test func theErrorOfAWriteShowsWhetherItsResponseWouldFitAlone() throws {
