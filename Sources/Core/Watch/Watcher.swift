@@ -148,7 +148,7 @@ final class Watcher {
         }
     }
 
-    /// Notes further events of the log's last revision, of which any may be its own.
+    /// Adds events of the log's last revision to the range that this watcher must search.
     func recordEvents(among sequences: ClosedRange<Int>, revision: Int64) {
         if !hasLogEvents { nextRevision = revision }
         lastLogRevision = revision
