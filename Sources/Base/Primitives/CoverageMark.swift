@@ -117,7 +117,7 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case nodeApplyPaused
     /// Committed entries waited for the next round, because the earlier ones had too many watchers.
     case nodeApplyInterrupted
-    /// A start committed the backend between two entries, for the same reason.
+    /// A start committed the backend between two entries, because its changes used too much memory.
     case nodeReplayCommitted
     /// A proposal was rejected, because the pending proposals used too much memory.
     case nodeProposalPoolFull
