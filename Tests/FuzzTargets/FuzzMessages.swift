@@ -11,6 +11,13 @@ func fuzzMessages(_ data: Bytes) {
     let type = allMessages[Int(data[0]) % allMessages.count]
     check(type, Bytes(data[1...]))
     checkFlatTxn(of: Bytes(data[1...]))
+    checkFieldCount(of: Bytes(data[1...]))
+}
+
+/// A leader decodes only those waiting entries in which it has counted a revocation, field 9.
+private func checkFieldCount(of entry: Bytes) {
+    let count = entry.protobufFieldCount(number: 9)
+    assertAlways(count > 0 || (try? InternalRaftRequest(decoding: entry))?.leaseRevoke == nil, "no field is missed")
 }
 
 /// Decodes the bytes as an entry, and as the transaction of an entry. `FlatTxn` must agree with the recursive decoder.
