@@ -162,3 +162,8 @@ package struct EncodedResponse: Equatable, Sendable {
         return response
     }
 }
+
+extension WatchResponse {
+    /// The field number of `events`.
+    @inlinable package static var eventsField: Int { 11 }
+}

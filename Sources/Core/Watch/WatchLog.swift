@@ -75,8 +75,6 @@ struct WatchEvent {
     /// Approximate memory usage of the event in bytes.
     var heldByteCount: Int { event.record.count + event.key.count + (previous?.count ?? 0) + 128 }
 
-    private static let eventsField = 11
-
     private var keyValueByteCount: Int {
         event.record.count + (event.isDeletion ? ProtoSize.field(3, varint: UInt64(bitPattern: revision)) : 0)
     }
@@ -90,11 +88,11 @@ struct WatchEvent {
 
     /// Returns the encoded length in bytes.
     func byteCount(withPrevious: Bool) -> Int {
-        ProtoSize.field(Self.eventsField, contentByteCount: contentByteCount(withPrevious: withPrevious))
+        ProtoSize.field(WatchResponse.eventsField, contentByteCount: contentByteCount(withPrevious: withPrevious))
     }
 
     func write(to writer: inout ProtoWriter, withPrevious: Bool) {
-        writer.field(Self.eventsField, contentByteCount: contentByteCount(withPrevious: withPrevious))
+        writer.field(WatchResponse.eventsField, contentByteCount: contentByteCount(withPrevious: withPrevious))
         if event.isDeletion { writer.field(1, varint: 1) }
         writer.field(2, contentByteCount: keyValueByteCount)
         writer.raw(event.record)

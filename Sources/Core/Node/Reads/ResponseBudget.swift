@@ -92,8 +92,6 @@ package final class ResponseBudget: Component {
     private static let jsonRecordByteCount = 72
     /// Upper bound of the same for an event with two records.
     private static let jsonEventByteCount = 224
-    /// The number of `WatchResponse.events`.
-    private static let eventsField = 11
 
     private unowned let state: NodeState
     private let settings: ResponseSettings
@@ -314,7 +312,7 @@ package final class ResponseBudget: Component {
     package func chargeMessage(_ bytes: Bytes, on stream: RequestToken) -> ChargeID {
         if stream.isGateway {
             // The gateway converts the message for each client, and then reports the length of the JSON.
-            let eventCount = bytes.protobufFieldCount(number: Self.eventsField)
+            let eventCount = bytes.protobufFieldCount(number: WatchResponse.eventsField)
             // The rest of the message counts as one more event.
             let json = bytes.count * 4 / 3 + (eventCount + 1) * Self.jsonEventByteCount
             return charge(min(json, bytes.count * Self.gatewayFactor), length: bytes.count, stream, .streams)
