@@ -9,7 +9,9 @@ import Testing
 final class FixedLeases: LeaseKeys {
     var keys: [LeaseID: [Bytes]] = [:]
 
-    func keys(attachedTo lease: LeaseID) -> AnySequence<Bytes> { AnySequence(keys[lease] ?? []) }
+    func firstKey(attachedTo lease: LeaseID, from start: Bytes) -> Bytes? {
+        keys[lease]?.filter { !$0.precedes(start) }.min { $0.precedes($1) }
+    }
 }
 
 /// An auth store with functions that shorten the tests.

@@ -215,4 +215,35 @@ import Testing
             #expect(fixture.rejection(request, .none) == .userEmpty)
         }
     }
+
+    @Test func aLeaseIsPermittedIfEachOfItsKeysIs() throws {
+        var entropy = SeededEntropy(seed: 1)
+        func key() -> Bytes {
+            [UInt8(1 + Int(entropy.next() % 6))] + Bytes(repeating: 0, count: Int(entropy.next() % 3))
+        }
+        var permittedCount = 0
+        for _ in 0..<50 {
+            let fixture = try AuthFixture()
+            try fixture.addUser("u")
+            try fixture.auth.addRole(Bytes(text: "r"))
+            try fixture.grantRole("u", "r")
+            try fixture.enable()
+            // An empty range is rejected.
+            for _ in 0..<5 {
+                try? fixture.grant("r", .write, key(), [[], [], [0], key(), key()][Int(entropy.next() % 5)])
+            }
+            for _ in 0..<40 {
+                let keys = (0..<3).map { _ in key() }
+                fixture.leases.keys[LeaseID(1)] = keys
+                let expected = keys.compactMap { key in
+                    var put = PutRequest()
+                    put.key = key
+                    return fixture.rejection(.operation(.put(put)), fixture.now("u"))
+                }
+                #expect(fixture.rejection(.leaseKeepAlive(LeaseID(1)), fixture.now("u")) == expected.first)
+                if expected.isEmpty { permittedCount += 1 }
+            }
+        }
+        #expect((200...1800).contains(permittedCount))
+    }
 }

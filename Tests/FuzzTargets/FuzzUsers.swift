@@ -16,7 +16,7 @@ private struct AcceptingKey: TokenKey {
 
 /// All leases have the same keys.
 private final class AttachedKeys: LeaseKeys {
-    func keys(attachedTo lease: LeaseID) -> AnySequence<Bytes> { AnySequence([[1], [2]]) }
+    func firstKey(attachedTo lease: LeaseID, from start: Bytes) -> Bytes? { [[1], [2]].first { !$0.precedes(start) } }
 }
 
 /// Executes requests about users and roles, and checks permissions and signed tokens.

@@ -129,4 +129,20 @@ import Testing
         member.settle()
         #expect(member.hasResponse(running) && !member.hasResponse(cancelled))
     }
+
+    @Test func aPermissionCheckNeedsNoWorkForEachKey() throws {
+        let member = try member(leaseCount: 1)
+        defer { member.close() }
+        let auth = member.node.applier.auth
+        try KnownBugTests.addUsers(to: auth)
+        var (grant, permission) = (AuthRoleGrantPermissionRequest(), AuthPermission())
+        (permission.permType, permission.key, permission.rangeEnd) = (.write, Bytes(text: "k"), Bytes(text: "l"))
+        (grant.name, grant.perm) = (Bytes(text: "reader"), permission)
+        try auth.grantPermission(grant)
+        try auth.enable()
+        for number in 0..<5000 { member.node.applier.leases.attach(key: Bytes(text: "k\(number)"), to: LeaseID(1)) }
+        let before = allocated_byte_count()
+        try member.node.check(.leaseKeepAlive(LeaseID(1)), .user(Bytes(text: "alice")))
+        #expect(allocated_byte_count() - before < 5000)
+    }
 }

@@ -148,6 +148,8 @@
 
     /// Members do not update the combined permissions of a user when a role changes.
     case permissionsOutdated
+    /// The permission for the first key of a lease suffices for all its keys.
+    case leaseKeysUnchecked
     /// An entry is permitted although users or roles have changed since it was proposed.
     case authRevisionIgnored
 

@@ -174,10 +174,10 @@ extension Applier {
 
     /// Revokes a lease: deletes its keys in key order at one revision, then the lease.
     private func revoke(_ id: LeaseID, _ outcome: inout ApplyOutcome) throws(MVCCError) -> EncodedResponse {
-        guard let lease = leases.lease(id) else { throw .etcd(.leaseNotFound) }
-        if lease.keyCount > 0 {
+        guard let keys = leases.lease(id)?.sortedKeys else { throw .etcd(.leaseNotFound) }
+        if !keys.isEmpty {
             reached(.applyLeaseWithKeysRevoked)
-            _ = try mvcc.deleteKeys(lease.sortedKeys, leases: leases)
+            _ = try mvcc.deleteKeys(keys, leases: leases)
         }
         guard let index = leases.remove(id) else { unreachable("the deletion of its keys does not remove a lease") }
         outcome.leaseChange = .removed(id, index: index)

@@ -149,9 +149,8 @@ package final class AuthStore {
 
 /// The lease information that permission checks need.
 package protocol LeaseKeys: AnyObject {
-    /// Returns the keys attached to a lease in constant time; empty if there is no such lease. Any order is permitted,
-    /// because all denied keys have the same error.
-    func keys(attachedTo lease: LeaseID) -> AnySequence<Bytes>
+    /// Returns the first key of a lease that does not precede `start`; nil if there is no such key or lease.
+    func firstKey(attachedTo lease: LeaseID, from start: Bytes) -> Bytes?
 }
 
 /// Permission checks.
@@ -177,10 +176,10 @@ extension AuthStore {
     ) throws(EtcdError) {
         switch requirement {
         case .access(let key, let rangeEnd, let right):
-            try checkAccess(credentials, right, key: key, rangeEnd: rangeEnd)
+            try checkAccess(credentials, right) { $0.contains(key: key, rangeEnd: rangeEnd, order: intervalOrder) }
         case .leaseKeys(let id, let right):
-            if isAdministrator(credentials) { return }
-            for key in leases.keys(attachedTo: id) { try checkAccess(credentials, right, key: key, rangeEnd: []) }
+            if isAdministrator(credentials) || leases.firstKey(attachedTo: id, from: []) == nil { return }
+            try checkAccess(credentials, right) { $0.containsKeys(attachedTo: id, leases) }
         case .administrator:
             try checkAdministrator(credentials)
         case .administratorOrUser(let name):
@@ -190,8 +189,9 @@ extension AuthStore {
         }
     }
 
+    /// - Parameter areSufficient: Examines the keys for which the user has the right.
     private func checkAccess(
-        _ credentials: Credentials, _ right: AccessRight, key: Bytes, rangeEnd: Bytes
+        _ credentials: Credentials, _ right: AccessRight, areSufficient: (KeyIntervals) -> Bool
     ) throws(EtcdError) {
         guard credentials.authRevision != 0 else { throw .userEmpty }
         guard credentials.authRevision >= revision || Canary.authRevisionIgnored.isChosen else {
@@ -199,9 +199,7 @@ extension AuthStore {
         }
         guard let user = user(credentials.username) else { throw .permissionDenied }
         if user.roles.contains(Self.root) { return }
-        guard permissions(of: user).allows(right, key: key, rangeEnd: rangeEnd, order: intervalOrder) else {
-            throw .permissionDenied
-        }
+        guard areSufficient(permissions(of: user).keys(with: right)) else { throw .permissionDenied }
     }
 
     /// Returns whether the user has the role `root`. Unlike key permissions, this does not depend on the auth revision

@@ -20,10 +20,10 @@ struct UserPermissions {
             })
     }
 
-    func allows(_ right: AccessRight, key: Bytes, rangeEnd: Bytes, order: () -> IntervalOrder) -> Bool {
+    func keys(with right: AccessRight) -> KeyIntervals {
         switch right {
-        case .read: readable.contains(key: key, rangeEnd: rangeEnd, order: order)
-        case .write: writable.contains(key: key, rangeEnd: rangeEnd, order: order)
+        case .read: readable
+        case .write: writable
         }
     }
 }
@@ -87,14 +87,21 @@ final class KeyIntervals {
             if tree?.order != order() { tree = IntervalTree(unordered, order: order()) }
             return tree?.allows(from: key, to: rangeEnd) == true
         }
-        var low = 0
-        var high = intervals.count
-        // Finds the last interval that starts at or before the key.
-        while low < high {
-            let middle = (low + high) / 2
-            if key.precedes(intervals[middle].begin) { high = middle } else { low = middle + 1 }
+        return interval(containing: key)?.reaches(wanted) == true
+    }
+
+    /// Returns whether the set contains all keys of a lease. Examines at most one key in each interval.
+    func containsKeys(attachedTo lease: LeaseID, _ leases: some LeaseKeys) -> Bool {
+        var start: Bytes? = []
+        while let key = start.flatMap({ leases.firstKey(attachedTo: lease, from: $0) }) {
+            guard let interval = interval(containing: key) else { return false }
+            start = Canary.leaseKeysUnchecked.isChosen ? nil : interval.end
         }
-        guard low > 0 else { return false }
-        return intervals[low - 1].reaches(wanted)
+        return true
+    }
+
+    private func interval(containing key: Bytes) -> Interval? {
+        let next = intervals.partitioningIndex { key.precedes($0.begin) }
+        return next > 0 && !intervals[next - 1].ends(atOrBefore: key) ? intervals[next - 1] : nil
     }
 }

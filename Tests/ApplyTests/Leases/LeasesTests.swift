@@ -1,4 +1,5 @@
 import Apply
+import Environment
 import EtcdMessages
 import Primitives
 import SimulatedPlatform
@@ -51,6 +52,30 @@ import Testing
         lessor.detach(key: Bytes(text: "c"), from: LeaseID(1))
         #expect(lessor.lease(LeaseID(1))?.sortedKeys.map(\.text) == ["a", "b"])
         #expect(lessor.exists(LeaseID(1)) && !lessor.exists(LeaseID(9)) && !lessor.exists(.none))
+    }
+
+    /// The set grows and shrinks in turn, so that its chunks are split, merged and removed.
+    @Test(arguments: [2, 1500])
+    func attachedKeysBehaveLikeASortedSet(count: Int) throws {
+        let id = try lessor.grant(LeaseID(1), ttlSeconds: 60).id
+        let keys = (0...count).map { Bytes(bigEndian: UInt64($0)) }
+        var isAttached = keys.map { _ in false }
+        var entropy = SeededEntropy(seed: 1)
+        for (percent, isInOrder) in [(100, true), (5, false), (90, false), (0, true), (50, false), (0, false)] {
+            for step in 0..<4000 {
+                let number = isInOrder ? step % count : Int(entropy.next() % UInt64(count))
+                isAttached[number] = Int(entropy.next() % 100) < percent
+                (isAttached[number] ? lessor.attach : lessor.detach)(keys[number], id)
+            }
+            let expected = zip(keys, isAttached).filter(\.1).map(\.0)
+            #expect(lessor.lease(id)?.sortedKeys == expected)
+            var next: Bytes?
+            for (key, isAttached) in zip(keys, isAttached).reversed() {
+                if isAttached { next = key }
+                #expect(lessor.firstKey(attachedTo: id, from: key) == next)
+                #expect(lessor.isAttached(key: key, to: id) == isAttached)
+            }
+        }
     }
 
     @Test func aRemovedLeaseCanBeGrantedAgain() throws {

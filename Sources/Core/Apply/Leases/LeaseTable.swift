@@ -70,7 +70,7 @@ package struct Lease: Equatable, Sendable {
     package let grantedTTLSeconds: Int64
     /// Remaining time to live at the last checkpoint, in seconds; 0 if there was none since the last renewal.
     package internal(set) var checkpointedTTLSeconds: Int64
-    var keys = AttachedKeys.none
+    package internal(set) var keys = AttachedKeys()
 
     init(id: LeaseID, grantedTTLSeconds: Int64, checkpointedTTLSeconds: Int64) {
         self.id = id
@@ -82,71 +82,6 @@ package struct Lease: Equatable, Sendable {
     /// `RemainingTTL`).
     package var remainingTTLSeconds: Int64 { checkpointedTTLSeconds > 0 ? checkpointedTTLSeconds : grantedTTLSeconds }
 
-    /// Number of attached keys.
-    package var keyCount: Int { keys.count }
-
-    /// The attached keys, sorted.
-    package var sortedKeys: [Bytes] { keys.sorted }
-
-    /// The attached keys without a copy. Their order differs between processes, and must not affect any result.
-    package var unorderedKeys: AnySequence<Bytes> {
-        if case .several(let keys) = keys { AnySequence(keys) } else { AnySequence(sortedKeys) }
-    }
-}
-
-/// The keys attached to a lease, without order.
-///
-/// Most leases have at most one key. For these, a set would need more memory than the key itself.
-enum AttachedKeys: Equatable, Sendable {
-    case none
-    case one(Bytes)
-    case several(Set<Bytes>)
-
-    var count: Int {
-        switch self {
-        case .none: 0
-        case .one: 1
-        case .several(let keys): keys.count
-        }
-    }
-
-    var sorted: [Bytes] {
-        switch self {
-        case .none: []
-        case .one(let key): [key]
-        case .several(let keys): keys.sorted { $0.precedes($1) }
-        }
-    }
-
-    mutating func insert(_ key: Bytes) {
-        switch self {
-        case .none: self = .one(key)
-        case .one(key): break
-        case .one(let first): self = .several([first, key])
-        case .several(var keys):
-            // Releases the enum's reference to the set; otherwise the insertion would copy it.
-            self = .none
-            keys.insert(key)
-            self = .several(keys)
-        }
-    }
-
-    func contains(_ key: Bytes) -> Bool {
-        switch self {
-        case .none: false
-        case .one(let only): only == key
-        case .several(let keys): keys.contains(key)
-        }
-    }
-
-    mutating func remove(_ key: Bytes) {
-        switch self {
-        case .none: break
-        case .one(let only): if only == key { self = .none }
-        case .several(var keys):
-            self = .none
-            keys.remove(key)
-            self = keys.isEmpty ? .none : .several(keys)
-        }
-    }
+    /// A copy of the attached keys.
+    package var sortedKeys: [Bytes] { Array(keys) }
 }

@@ -113,7 +113,7 @@ package final class Lessor {
     package func exists(_ id: LeaseID) -> Bool { table.index(of: id) != nil }
 
     package func isAttached(key: Bytes, to lease: LeaseID) -> Bool {
-        table.index(of: lease).map { table[$0].keys.contains(key) } ?? false
+        firstKey(attachedTo: lease, from: key) == key
     }
 
     /// Attaches `key` to `lease`: the key is deleted when the lease expires or is revoked. Ignores a lease that does
@@ -163,7 +163,7 @@ package struct LeaseCounters: Equatable, Sendable {
 extension Lessor: LeaseAttachments {}
 
 extension Lessor: LeaseKeys {
-    package func keys(attachedTo lease: LeaseID) -> AnySequence<Bytes> {
-        self.lease(lease)?.unorderedKeys ?? AnySequence([])
+    package func firstKey(attachedTo lease: LeaseID, from start: Bytes) -> Bytes? {
+        table.index(of: lease).flatMap { table[$0].keys.first(from: start) }
     }
 }

@@ -82,23 +82,29 @@ extension LeaseKeeper {
 struct CommittedRevocations {
     /// In the order of the log, up to `searchedIndex`.
     private var found: Deque<(index: LogIndex, id: LeaseID)> = []
+    /// The index of each lease's last revocation in `found`.
+    private var lastIndexes: [LeaseID: LogIndex] = [:]
     private var searchedIndex = LogIndex.zero
 
     /// Returns whether one of them names a lease. Examines each entry at most once.
     ///
     /// - Precondition: No snapshot is being installed.
     mutating func contains(_ id: LeaseID, in log: RaftLog) -> Bool {
-        while let first = found.first, first.index <= log.appliedIndex { found.removeFirst() }
+        while let first = found.first, first.index <= log.appliedIndex {
+            found.removeFirst()
+            if lastIndexes[first.id] == first.index { lastIndexes[first.id] = nil }
+        }
         for entry in log.entries(after: max(searchedIndex, log.appliedIndex), through: log.committedIndex) {
             if entry.type == .normal, let data = entry.data,
                 data.protobufFieldCount(number: Proposal.Field.leaseRevoke.rawValue) > 0,
                 case .leaseRevoke(let request)? = try? InternalRaftRequest(decoding: data).operation
             {
                 found.append((LogIndex(entry.index), LeaseID(request.id)))
+                lastIndexes[LeaseID(request.id)] = LogIndex(entry.index)
             }
         }
         searchedIndex = log.committedIndex
-        return found.contains { $0.id == id }
+        return lastIndexes[id] != nil
     }
 }
 
@@ -124,9 +130,9 @@ final class LeaseLists: Component {
         self.state = state
     }
 
-    /// Returns the length of a lease's list of keys for `respond`. A long key counts once for each KiB.
+    /// Returns the length of a lease's list of keys, as far as `respond` needs it. A long key counts once for each KiB.
     static func count(of lease: Lease) -> Int {
-        lease.keyCount > maxShortCount ? lease.keyCount : lease.unorderedKeys.reduce(0) { $0 + 1 + $1.count >> 10 }
+        lease.keys.prefix(maxShortCount + 1).reduce(0) { $0 + 1 + $1.count >> 10 }
     }
 
     /// Responds to a request with a list, or with `timeout` if its job cannot start in time.

@@ -103,7 +103,7 @@ package final class LeaseKeeper: Component {
         var request = request(LeaseID(message.id), .timeToLive(keys: message.keys), token)
         guard message.keys, state.applier.auth.isEnabled else { return route(request) }
         request.reader = sender
-        // The check takes time for each key, so it waits for its turn like the list.
+        // The check can take time for each key, so it waits for its turn like the list.
         lists.respond(token, count: listCount(of: request.id)) { [unowned self, request] in
             if permits(.leaseTimeToLive(message), sender, token) { route(request) }
             return nil
@@ -161,21 +161,26 @@ package final class LeaseKeeper: Component {
     /// Serves a request if this member is the leader, and forwards it otherwise.
     private func route(_ request: Request) {
         guard state.isLeader else { return forward(request) }
-        guard request.kind == .renewal, state.raft.log.isApplyPaused, let term = clock.term else {
+        guard request.kind == .renewal, state.applier.leases.exists(request.id), let term = clock.term else {
             return serveAfterCommittedEntries(request)
         }
         renewBeforeEntries(request, in: term)
     }
 
-    /// Renews a lease that could expire while committed entries wait, unless one of them may grant or revoke it (like
-    /// `FastLeaseKeepAlive` in etcd v3.7 `server/etcdserver/v3_server.go`).
+    /// Renews a lease without waiting for committed entries, during which it could expire (like `FastLeaseKeepAlive` in
+    /// etcd v3.7 `server/etcdserver/v3_server.go`). The response waits for an entry that may revoke the lease.
     private func renewBeforeEntries(_ renewal: Request, in term: Term) {
         reads.afterReadIndex(for: renewal.token, deadline: renewal.deadline) { [unowned self] result in
             if case .failure(let failure) = result { return readFailed(renewal, failure) }
-            guard state.isLeader(in: term), let index = state.applier.leases.index(of: renewal.id),
-                !hasCommittedRevocation(of: renewal.id)
-            else { return serveAfterCommittedEntries(renewal) }
-            reached(.nodeRenewalOvertookEntries)
+            guard state.isLeader(in: term), let index = state.applier.leases.index(of: renewal.id) else {
+                return serveAfterCommittedEntries(renewal)
+            }
+            if state.raft.log.appliedIndex < state.raft.log.committedIndex {
+                reached(.nodeRenewalOvertookEntries)
+                // The lease must outlast the wait for a revocation that fails, or for the reset of a checkpoint.
+                if !clock.isExpired(index) { clock.start(state.applier.leases.lease(at: index), at: index) }
+                if hasCommittedRevocation(of: renewal.id) { return serveAfterCommittedEntries(renewal) }
+            }
             renew(renewal, at: index)
         }
     }
@@ -249,19 +254,24 @@ package final class LeaseKeeper: Component {
     private func hasLongKeys(_ id: LeaseID) -> Bool {
         var remaining = state.settings.maxForwardedKeyByteCount
         // Each key also needs memory for its array.
-        return state.applier.leases.lease(id)?.unorderedKeys.contains { key in
+        return state.applier.leases.lease(id)?.keys.contains { key in
             remaining -= key.count + 32
             return remaining < 0
         } == true
     }
 
+    /// Returns the keys of a lease, which can be newer than those at the request's arrival. Rejects the request if it
+    /// lacks their permissions.
     private func keys(of lease: Lease, _ response: LeaseTimeToLiveResponse, _ request: Request) -> LeaseList? {
-        mayRead(request, keys: lease.unorderedKeys) ? .keys(response, lease) : nil
+        var message = LeaseTimeToLiveRequest()
+        message.id = lease.id.rawValue
+        message.keys = true
+        if let reader = request.reader, !permits(.leaseTimeToLive(message), reader, request.token) { return nil }
+        return .keys(response, lease)
     }
 
-    /// Checks the keys of a response, which can be newer than those at the request's arrival. Rejects the request
-    /// otherwise.
-    private func mayRead(_ request: Request, keys: some Sequence<Bytes>) -> Bool {
+    /// Checks the permissions for the keys in the leader's response. Rejects the request if it lacks one.
+    private func mayRead(_ request: Request, keys: [Bytes]) -> Bool {
         guard let reader = request.reader else { return true }
         return keys.allSatisfy { key in
             var range = RangeRequest()

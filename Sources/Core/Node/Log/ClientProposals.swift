@@ -164,7 +164,9 @@ package final class ClientProposals: Component {
             // The backups keep every entry, so a stranger may create none, not even a transaction without keys.
             let isStranger = state.applier.auth.isEnabled && sender == .anonymous
             if isStranger, case .txn = operation { return .userEmpty }
-            if isStranger || proposal.payload.count > Limits.smallRequestByteCount
+            // A revocation in the log delays the renewals of its lease.
+            let isRevocation = if case .leaseRevoke = operation { true } else { false }
+            if isStranger || isRevocation || proposal.payload.count > Limits.smallRequestByteCount
                 || proposals.pendingCount > Self.maxUncheckedCount
             {
                 try state.check(.operation(operation), sender)

@@ -27,6 +27,7 @@ package struct CanaryHunt: Sendable {
     /// Members that were down need entries that the leader has already compacted.
     private static let manySnapshots = "catch-up-entries=1,snapshot-entries=5"
     private static let damagedSnapshots = "\(manySnapshots),members=3,disks.damaged-snapshots=50,requests=2000"
+    private static let frequentFaults = "members=3,faults.change-members=0,fault-interval-nanoseconds=1000000000"
     /// Clients that rarely write. An isolated leader blocks each client that writes, so enough clients remain that
     /// read.
     private static let manyReaders =
@@ -104,6 +105,7 @@ package struct CanaryHunt: Sendable {
             case .leaseCheckpointLost: Self(.cluster, 30, "leases=60,faults.crash=60")
             case .locksShared, .cancellationUnlocks: Self(.cluster, 10, "locks=8")
             case .permissionsOutdated, .authRevisionIgnored: Self(.cluster, 10, "user-requests=1000")
+            case .leaseKeysUnchecked: Self(.cluster, 30, "user-requests=1000,leases=8,requests=4000")
             case .snapshotAheadOfStore: Self(.member, 60, Self.smallLogs)
             case .snapshotWithoutState: Self(.member, 30, Self.smallLogs)
             case .snapshotNameNotSynced: Self(.cluster, 5, Self.crashesAfterSnapshots)
@@ -125,10 +127,7 @@ package struct CanaryHunt: Sendable {
             case .executedWritesRejected: Self(.cluster, 5, "flood=60,requests=1000")
             case .shutdownWaitsForDisk:
                 Self(.cluster, 20, "faults.shutdown=60,faults.hung-disk=60,fault-nanoseconds=10000000000")
-            case .snapshotsOutdated:
-                Self(
-                    .cluster, 20,
-                    "\(Self.manySnapshots),members=3,faults.change-members=0,fault-interval-nanoseconds=1000000000")
+            case .snapshotsOutdated: Self(.cluster, 20, "\(Self.manySnapshots),\(Self.frequentFaults)")
             }
     }
 }
