@@ -8,7 +8,6 @@ import Raft
 import SimulatedPlatform
 import Store
 import Testing
-import Watch
 
 /// The memory of entries and changes that wait for a disk.
 @Suite struct LogLimitTests {
@@ -120,6 +119,7 @@ import Watch
         var grant = LeaseGrantRequest()
         (grant.id, grant.ttl) = (7, 5)
         _ = leader.propose(Proposal(.leaseGrant, grant))
+        leader.put("leased", lease: 7)
         cluster.stalledStores = [leader.node.memberID]
         for _ in 0..<5 {
             leader.put("key", Bytes(repeating: 1, count: 10_000))
@@ -147,6 +147,42 @@ import Watch
             #expect(try LeaseKeepAliveResponse(decoding: #require(reply).get().body).ttl == 5)
         }
         #expect(try cluster.followers().allSatisfy { $0.node.applier.leases.exists(LeaseID(7)) })
+    }
+
+    /// Only a member of etcd proposes a revocation without checking it. The responses then wait for its entry.
+    @Test(arguments: [true, false])
+    func aDeniedRevocationDoesNotEndALease(isChecked: Bool) throws {
+        let cluster = try TestCluster.ready(settings: clusterWithSmallBackends)
+        defer { cluster.close() }
+        let (leader, follower) = (try delayLeader(of: cluster), try cluster.followers()[0])
+        for member in cluster.up {
+            try KnownBugTests.addUsers(to: member.node.applier.auth)
+            try member.node.applier.auth.enable()
+        }
+        var revocation = LeaseRevokeRequest()
+        revocation.id = 7
+        let (proposal, alice) = (Proposal(.leaseRevoke, revocation), Sender.user(Bytes(text: "alice")))
+        let denied = follower.token()
+        if isChecked {
+            follower.node.clientProposals.propose(.leaseRevoke(revocation), as: proposal, from: alice, denied)
+        } else {
+            follower.node.proposals.propose(proposal, from: alice, denied)
+        }
+        cluster.advance(milliseconds: 300)
+        let (denial, renewals) = (follower.reply(to: denied), (0..<3).map { _ in leader.token() })
+        #expect(denial == .failure(.permissionDenied))
+        for token in renewals {
+            leader.node.leases.keepAlive(LeaseID(7), token)
+            cluster.advance(milliseconds: 2000)
+        }
+        let earlyCount = renewals.count(where: leader.hasResponse)
+        #expect(earlyCount == (isChecked ? 3 : 0))
+        cluster.stalledStores = []
+        cluster.advance(milliseconds: 300)
+        let times = try renewals.compactMap(leader.reply).map {
+            try LeaseKeepAliveResponse(decoding: $0.get().body).ttl
+        }
+        #expect(times == [5, 5, 5])
     }
 
     /// A member of etcd proposes the unknown fields of a request, too.
@@ -206,13 +242,33 @@ import Watch
         #expect(leader.node.state.raft.log.pendingByteCount == 0)
     }
 
-    @Test func aFollowerLimitsItsLogWhileWatchersDelayItsEntries() throws {
+    private func slowEntries(of member: TestMember, milliseconds: UInt64) {
+        member.node.measurements.stopwatch = { [unowned member] in
+            member.node.store.appliedIndex.rawValue * milliseconds * 1_000_000
+        }
+    }
+
+    /// A round has two slices of 25 ms.
+    @Test(arguments: [(0, 20), (10, 6), (1000, 2)] as [(UInt64, Int64)])
+    func slowEntriesAreAppliedInSeveralRounds(milliseconds: UInt64, countPerRound: Int64) throws {
+        let member = try TestMember.ready()
+        slowEntries(of: member, milliseconds: milliseconds)
+        let puts = (0..<21).map { _ in member.put("key") }
+        let counts = puts.map { _ in
+            let revision = member.node.mvcc.currentRevision
+            if member.logJobs.isEmpty { member.pump() } else { member.runLog() }
+            return member.node.mvcc.currentRevision - revision
+        }
+        #expect(counts.max() == countPerRound && puts.allSatisfy(member.hasResponse))
+    }
+
+    @Test func aFollowerLimitsItsLogWhileItsEntriesAreSlow() throws {
         var settings = TestCluster.settings
-        (settings.watches.batchMatchCount, settings.maxPendingLogByteCount) = (1, 30_000)
+        settings.maxPendingLogByteCount = 30_000
         let cluster = try TestCluster.ready(settings: settings)
         defer { cluster.close() }
         let (leader, follower) = (try cluster.theLeader(), try cluster.followers()[0])
-        _ = watch(follower, "key")
+        slowEntries(of: follower, milliseconds: 100)
         cluster.isolate(follower)
         for _ in 0..<100 {
             leader.put("key", Bytes(repeating: 1, count: 1000))

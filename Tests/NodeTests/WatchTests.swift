@@ -150,19 +150,4 @@ import Watch
         let counters = member.node.watches.counters
         #expect(counters.streamCount == 0 && counters.slowWatcherCount == 0 && counters.pendingEventCount == 0)
     }
-
-    @Test func entriesWithManyWatchersAreAppliedInSeveralRounds() throws {
-        var settings = TestMember.settings
-        settings.watches.batchMatchCount = 20
-        let member = try TestMember.ready(settings: settings)
-        let streams = (0..<10).map { _ in watch(member, "key") }
-        let puts = (0..<21).map { _ in member.put("key") }
-        var revisions: Set<Int64> = []
-        for _ in puts {
-            if member.logJobs.isEmpty { member.pump() } else { member.runLog() }
-            revisions.insert(member.node.mvcc.currentRevision)
-        }
-        #expect(revisions.count > 5 && puts.allSatisfy(member.hasResponse))
-        for stream in streams { #expect(try pull(member, stream).flatMap(\.events).count == puts.count) }
-    }
 }

@@ -153,4 +153,15 @@ import Testing
         log.markSynced(through: LogIndex(5), in: 4)
         #expect(log.syncedIndex == LogIndex(5))
     }
+
+    /// A member that applies a few entries per round must not copy all others in each round.
+    @Test func aLongBacklogIsReleasedInParts() {
+        var log = log(terms: Array(repeating: 1, count: 20_000))
+        log.commit(through: log.lastIndex)
+        let first = log.release().map(\.index)
+        #expect(first.count == 16_384 && log.isApplyPaused)
+        log.isApplyPaused = false
+        let all = first + log.release().map(\.index)
+        #expect(all.elementsEqual(1...20_000) && !log.isApplyPaused)
+    }
 }

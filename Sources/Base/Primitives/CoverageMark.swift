@@ -91,7 +91,7 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case nodeLeaseClockStopped
     /// A renewal arrived after its lease had expired.
     case nodeRenewalTooLate
-    /// A renewal did not wait for committed entries, whose application was paused.
+    /// A renewal did not wait for committed entries.
     case nodeRenewalOvertookEntries
     /// A renewal was completed before an earlier renewal of its stream.
     case renewalCompletedEarly
@@ -115,7 +115,7 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case nodeTooManyRequests
     /// Committed entries waited, because the uncommitted changes of the backend used too much memory.
     case nodeApplyPaused
-    /// Committed entries waited for the next round, because the earlier ones had too many watchers.
+    /// Committed entries waited for the next round, because the earlier ones took too long.
     case nodeApplyInterrupted
     /// A start committed the backend between two entries, because its changes used too much memory.
     case nodeReplayCommitted

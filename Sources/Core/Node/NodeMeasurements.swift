@@ -3,8 +3,8 @@ package import Primitives
 
 /// Counters and timings of a member, for metrics.
 ///
-/// The core has no clock, and no decision depends on one. It only reads a stopwatch that the shell provides, and
-/// records the elapsed time. Used only by the loop thread.
+/// The core has no clock. It only reads a stopwatch that the shell provides, and records the elapsed time. One decision
+/// depends on it: the number of entries that a step applies. Used only by the loop thread.
 package final class NodeMeasurements {
     /// Returns nanoseconds since an arbitrary start. Always 0 until the shell provides a real stopwatch.
     package var stopwatch: () -> UInt64 = { 0 }

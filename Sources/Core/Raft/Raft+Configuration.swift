@@ -49,7 +49,7 @@ extension Raft {
     /// `resumeApplying`. Replication and elections continue.
     package mutating func pauseApplying() { log.pauseApplying() }
 
-    /// Ends a pause, if there is one.
+    /// Ends a pause, if there is one. Raft also pauses by itself after each part of a long backlog.
     package mutating func resumeApplying() { log.isApplyPaused = false }
 
     /// Leaves a joint configuration that was entered with automatic leave (thesis, section 4.3).

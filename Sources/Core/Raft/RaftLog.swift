@@ -45,6 +45,8 @@ package struct RaftLog {
 
     /// Approximate memory of an entry in bytes, in addition to its data.
     static let entryOverheadByteCount = 128
+    /// Maximum number of committed entries per round. Those that a pause takes back are copied again.
+    private static let maxReleaseCount: UInt64 = 16_384
 
     /// Creates a log from persisted entries, which count as synced.
     ///
@@ -246,11 +248,13 @@ package struct RaftLog {
 
     var hasEntriesToApply: Bool { releasedIndex < committedIndex && !isInstalling && !isApplyPaused }
 
-    /// Returns the committed entries that were not yet returned for application.
+    /// Returns the committed entries that were not yet returned for application. Pauses after `maxReleaseCount`.
     mutating func release() -> [RaftEntry] {
         guard hasEntriesToApply else { return [] }
-        defer { releasedIndex = committedIndex }
-        return copyOfEntries(after: releasedIndex, through: committedIndex)
+        let previous = releasedIndex
+        isApplyPaused = committedIndex.rawValue - previous.rawValue > Self.maxReleaseCount
+        releasedIndex = isApplyPaused ? LogIndex(previous.rawValue + Self.maxReleaseCount) : committedIndex
+        return copyOfEntries(after: previous, through: releasedIndex)
     }
 
     /// `Array.init` would share the log's storage if the entries fill it. The next change would then allocate the whole

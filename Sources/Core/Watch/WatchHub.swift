@@ -60,8 +60,6 @@ package final class WatchHub {
     var sentEventCount: UInt64 = 0
     /// The work of all calls of `nextMessage`: the encoded bytes, and `eventCost` for each step of an event.
     package internal(set) var messageCost = 0
-    /// The work of all calls of `publish`: the number of matching watchers, summed over the changes.
-    package private(set) var publishedMatchCount = 0
     /// Reusable buffer for the watchers that match an event. It avoids an allocation for each event.
     var matches: [Watcher] = []
 
@@ -249,7 +247,6 @@ package final class WatchHub {
         for change in changes {
             let event = try KeyEvent(change)
             live.match(event.key, revision: event.revision.main, limits: settings.grouping, into: &matches)
-            publishedMatchCount += matches.count * WatcherIndex.weight(of: event.key)
             if !matches.isEmpty { try publish(event, readsPrevious: !exceedsLog) }
             exceedsLog = exceedsLog || log.byteCount > settings.maxLogByteCount
             // The watchers then read the revision from history.
@@ -280,7 +277,6 @@ package final class WatchHub {
 
     /// Passes the events that a proxy has noted to its watchers.
     private func passLogEvents(to group: WatcherIndex.Group) {
-        publishedMatchCount += group.members.count * settings.notedEventCount
         let revision = group.proxy.lastLogRevision
         for watcher in group.members where watcher.nextRevision <= revision {
             let hadEvents = watcher.hasLogEvents

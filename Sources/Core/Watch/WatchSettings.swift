@@ -27,8 +27,6 @@ package struct WatchSettings: Equatable, Sendable {
     /// Maximum number of log events whose sequence numbers a watch stores. To find further events, it searches the log.
     package var notedEventCount = 32
     package var grouping = Grouping()
-    /// Number of matches (`WatchHub.publishedMatchCount`) after which the event loop interrupts a batch of entries.
-    package var batchMatchCount = 500_000
 
     /// Length of a message in bytes from which on no further revision is added.
     package var messageByteCount = 256 << 10

@@ -43,7 +43,7 @@ struct WatcherIndex {
     }
 
     /// Returns the number of matches as which one match of a key counts. Its comparisons can read the whole key.
-    static func weight(of key: Bytes) -> Int { 1 + key.count / 256 }
+    private static func weight(of key: Bytes) -> Int { 1 + key.count / 256 }
 
     /// Sets `found` to the watchers and proxies that cover a key. `endRevision` must follow before any other change.
     mutating func match(_ key: Bytes, revision: Int64, limits: WatchSettings.Grouping, into found: inout [Watcher]) {

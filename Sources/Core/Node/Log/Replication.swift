@@ -4,7 +4,6 @@ internal import EtcdMessages
 internal import MVCC
 internal import Primitives
 internal import Raft
-internal import Watch
 
 /// Runs Raft: writes new entries to the log, exchanges messages with the other members, and applies committed entries.
 ///
@@ -133,21 +132,25 @@ final class Replication: Component {
 
     // MARK: Apply
 
+    /// Applies entries until the backend is full or the time slice ends. No count could replace the stopwatch: the cost
+    /// of an entry depends on its ranges, permissions and watchers, and on the pages in memory.
     private func apply(_ entries: [RaftEntry]) {
-        let maxMatchCount = watches.publishedMatchCount + state.settings.watches.batchMatchCount
+        var sliceEnd: UInt64?
         for entry in entries where !state.isStopped {
             guard !backend.isFull else {
                 reached(.nodeApplyPaused)
                 state.raft.pauseApplying()
                 break
             }
-            guard watches.publishedMatchCount < maxMatchCount else {
+            let start = state.measurements.stopwatch()
+            if let sliceEnd, start >= sliceEnd {
                 reached(.nodeApplyInterrupted)
                 state.raft.pauseApplying()
                 break
             }
+            sliceEnd = sliceEnd ?? start + state.settings.applySliceNanoseconds
             do throws(ApplyError) {
-                try apply(entry)
+                try apply(entry, start: start)
                 compactions.keepPace(with: entry)
             } catch {
                 state.stop(.apply(error))
@@ -156,9 +159,8 @@ final class Replication: Component {
         if !state.isStopped { compactLog() }
     }
 
-    private func apply(_ entry: RaftEntry) throws(ApplyError) {
+    private func apply(_ entry: RaftEntry, start: UInt64) throws(ApplyError) {
         let revision = state.mvcc.currentRevision
-        let start = state.measurements.stopwatch()
         let outcome = try state.applier.apply(entry, records: proposals.recordAllowance)
         measure(outcome, of: entry, since: start)
         if state.mvcc.currentRevision > revision { watches.publishChanges() }

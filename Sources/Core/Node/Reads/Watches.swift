@@ -116,9 +116,6 @@ package final class Watches: Component {
         }
     }
 
-    /// The work of all calls of `publishChanges`.
-    var publishedMatchCount: Int { hub.publishedMatchCount }
-
     /// Whether watches are reading past events, or streams have messages that were not reported yet.
     package var hasWork: Bool { hub.hasWork || hub.hasAnnounced }
 

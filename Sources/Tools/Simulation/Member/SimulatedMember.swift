@@ -63,6 +63,8 @@ final class SimulatedMember {
 
     /// Duration of a start, in nanoseconds. It ensures that no two processes of a member start at the same time.
     private static let startNanoseconds: UInt64 = 1000
+    /// Duration of each entry by the node's stopwatch, in nanoseconds.
+    static let entryNanoseconds: UInt64 = 1000
 
     /// Starts a member on a disk, as a new process does.
     init(
@@ -79,6 +81,7 @@ final class SimulatedMember {
             disk: disk, settings: settings, monotonicNanoseconds: clock.monotonicNanoseconds(),
             unixNanoseconds: clock.unixNanoseconds())
         node = opened.node
+        node.measurements.stopwatch = { [unowned node] in node.store.appliedIndex.rawValue * Self.entryNanoseconds }
         writer = opened.writer
         transport = SimulatedTransport(clock: clock, gateway: gateway)
         frontEnds =

@@ -25,6 +25,8 @@ package struct SimulationSettings: Equatable, Sendable {
     package var commitChangeCount = 30
     package var commitIntervalNanoseconds: UInt64 = 100_000_000
     package var compactionBatchCount = 5
+    /// Number of entries that a member applies in one time slice.
+    package var sliceEntryCount: UInt64 = 1000
     /// Number of keys from which on data counts as large; 0 for the server's thresholds, which a simulation does not
     /// reach. Large data is read in jobs, is lent to responses, waits for their budget, and has an index file.
     package var largeKeyCount = 0
@@ -45,7 +47,6 @@ package struct SimulationSettings: Equatable, Sendable {
         settings.notedEventCount = 3
         settings.grouping.matchCount = 2
         settings.grouping.watcherCount = 2
-        settings.batchMatchCount = 4
         settings.roundCost = 4000
         settings.messageByteCount = 2000
         settings.messageRevisionCount = 5
@@ -92,6 +93,7 @@ package struct SimulationSettings: Equatable, Sendable {
         mix.transaction = entropy.below(3) == 0 ? 0 : 1 + entropy.below(25)
         if entropy.below(4) == 0 { largeKeyCount = 1 + entropy.below(5) }
         if entropy.below(4) == 0 { gatewayPercent = 1 + entropy.below(50) }
+        if entropy.below(2) == 0 { sliceEntryCount = UInt64(1 + entropy.below(4)) }
     }
 
     func nodeSettings() -> NodeSettings {
@@ -103,6 +105,7 @@ package struct SimulationSettings: Equatable, Sendable {
         settings.logSettings.segmentByteCount = segmentByteCount
         settings.maxWALCount = keptSegmentCount
         settings.watches = watches
+        settings.applySliceNanoseconds = sliceEntryCount * SimulatedMember.entryNanoseconds
         guard largeKeyCount > 0 else { return settings }
         settings.rangeSlice.keyCount = largeKeyCount
         settings.compactionSliceCount = largeKeyCount

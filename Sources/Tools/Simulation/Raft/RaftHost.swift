@@ -85,6 +85,7 @@ package final class RaftHost {
     }
 
     private func takeEffects() {
+        raft.resumeApplying()
         guard raft.hasEffects || raft.log.committedIndex.rawValue != raft.savedHardState.commit else { return }
         let round = raft.takeEffects()
         outbox += round.messages

@@ -147,6 +147,7 @@ extension ClusterSettings: DrawnSettings {
             .init("gateway-percent", \.member.gatewayPercent, smallest: 0),
             .init("capacity-bytes", \.capacityByteCount),
             .init("front-ends", \.frontEndCount),
+            .init("slice-entries", \.member.sliceEntryCount),
             .init("compaction-batch", \.member.compactionBatchCount),
             .init("segment-bytes", \.member.segmentByteCount),
             .init("clock-offset-seconds", \.clockOffsetSeconds, smallest: 0),

@@ -57,6 +57,7 @@ extension SimulationSettings: DrawnSettings {
             .init("commit-nanoseconds", \.commitIntervalNanoseconds),
             .init("gateway-percent", \.gatewayPercent, smallest: 0),
             .init("large-keys", \.largeKeyCount),
+            .init("slice-entries", \.sliceEntryCount),
             .init("compaction-batch", \.compactionBatchCount),
             .init("segment-bytes", \.segmentByteCount),
             .init("kept-segments", \.keptSegmentCount),
