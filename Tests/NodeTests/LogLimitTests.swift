@@ -248,8 +248,8 @@ import Testing
         }
     }
 
-    /// A round has two slices of 25 ms.
-    @Test(arguments: [(0, 20), (10, 6), (1000, 2)] as [(UInt64, Int64)])
+    /// A round has two slices of 5 ms.
+    @Test(arguments: [(0, 20), (2, 6), (1000, 2)] as [(UInt64, Int64)])
     func slowEntriesAreAppliedInSeveralRounds(milliseconds: UInt64, countPerRound: Int64) throws {
         let member = try TestMember.ready()
         slowEntries(of: member, milliseconds: milliseconds)
@@ -260,6 +260,17 @@ import Testing
             return member.node.mvcc.currentRevision - revision
         }
         #expect(counts.max() == countPerRound && puts.allSatisfy(member.hasResponse))
+    }
+
+    @Test func aSingleMemberContinuesSlowEntriesDuringASync() throws {
+        let member = try TestMember.ready()
+        slowEntries(of: member, milliseconds: 1000)
+        let puts = (0..<21).map { _ in member.put("key") }
+        for _ in 0..<2 { member.runLog() }
+        let unsynced = member.put("key")
+        for _ in puts where member.node.nanosecondsToNextWork(max: 1) == 0 { member.pump() }
+        let responseCount = (puts + [unsynced]).count(where: member.hasResponse)
+        #expect(responseCount == puts.count)
     }
 
     @Test func aFollowerLimitsItsLogWhileItsEntriesAreSlow() throws {

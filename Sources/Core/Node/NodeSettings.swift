@@ -61,8 +61,8 @@ package struct NodeSettings: Sendable {
     /// proposals and expired proposals count, too.
     package var maxPendingLogByteCount = 1 << 30
     /// Time in nanoseconds after which the remaining committed entries of a batch wait for the next step, so that
-    /// heartbeats and reads continue.
-    package var applySliceNanoseconds: UInt64 = 25_000_000
+    /// heartbeats and reads continue. It limits the rate of renewals, each of which needs several rounds.
+    package var applySliceNanoseconds: UInt64 = 5_000_000
     /// Maximum size in bytes of a lease's keys that a follower requests from the leader.
     package var maxForwardedKeyByteCount = 64 << 10
     /// `--max-request-bytes`: maximum size of a proposal.

@@ -81,8 +81,10 @@ final class Replication: Component {
     // MARK: Work
 
     /// Whether Raft's effects can be executed now. A single member can commit nothing before the batch in flight is
-    /// synced, so its proposals are collected in Raft until then.
-    private var canRun: Bool { !state.log.isWriting || !state.raft.isAlone || Canary.respondsBeforeSync.isChosen }
+    /// synced, so its proposals are collected in Raft until then, unless earlier entries can be applied.
+    private var canRun: Bool {
+        !state.log.isWriting || !state.raft.isAlone || canResume || Canary.respondsBeforeSync.isChosen
+    }
 
     /// Whether committed entries wait only for the next step.
     private var canResume: Bool { state.raft.log.isApplyPaused && !backend.isFull }
@@ -92,8 +94,8 @@ final class Replication: Component {
     /// Executes Raft's effects. This continues while a batch is being written, except for messages that must wait for
     /// the sync.
     func step() {
-        if canResume { state.raft.resumeApplying() }
         guard canRun else { return }
+        if canResume { state.raft.resumeApplying() }
         // A new commit index alone starts no batch, because it needs no sync.
         if state.raft.hasEffects { execute(state.raft.takeEffects()) }
         guard !state.isStopped, let batch = state.log.takeBatch() else { return }
