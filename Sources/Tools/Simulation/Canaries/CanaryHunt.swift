@@ -44,6 +44,11 @@ package struct CanaryHunt: Sendable {
     private static let littleMemory = "commit-bytes=200,pending-log-bytes=2000,value-bytes=2000,faults.slow-disk=60"
     /// Leases change their keys while some members are behind.
     private static let slowFollowers = "clients=20,members=5,faults.slow-disk=60,requests=4000"
+    /// Users attach few keys to the same leases, for long enough to receive permissions for some of them.
+    private static let sharedLeases =
+        "user-requests=1000,members=1,clients=12,think-nanoseconds=300000000,keys=6,leases=20,puts=100,deletes=0,"
+        + "requests=8000,duration-nanoseconds=200000000000,fault-interval-nanoseconds=100000000000,signed-tokens=0,"
+        + "watches=0,locks=0,flood=0,quota-bytes=0,value-bytes=20"
     /// Logs are replicated entry by entry, by leaders that soon crash.
     private static let shortLeaderships =
         "members=5,joiners=0,message-bytes=1,inflight-messages=1,election-ticks=3,faults.crash-of-leader=40,"
@@ -105,7 +110,7 @@ package struct CanaryHunt: Sendable {
             case .leaseCheckpointLost: Self(.cluster, 30, "leases=60,faults.crash=60")
             case .locksShared, .cancellationUnlocks: Self(.cluster, 10, "locks=8")
             case .permissionsOutdated, .authRevisionIgnored: Self(.cluster, 10, "user-requests=1000")
-            case .leaseKeysUnchecked: Self(.cluster, 30, "user-requests=1000,leases=8,requests=4000")
+            case .leaseKeysUnchecked: Self(.cluster, 30, Self.sharedLeases)
             case .snapshotAheadOfStore: Self(.member, 60, Self.smallLogs)
             case .snapshotWithoutState: Self(.member, 30, Self.smallLogs)
             case .snapshotNameNotSynced: Self(.cluster, 5, Self.crashesAfterSnapshots)
