@@ -378,6 +378,25 @@ import Testing
         member.close()
     }
 
+    /// A checkpoint is due after 10 seconds, and the expiry after 12.
+    @Test(arguments: [9, 11] as [UInt64])
+    func aLeaseThatIsGrantedAgainKeepsNoTimeOfTheOldOne(seconds: UInt64) throws {
+        var settings = checkpointing
+        settings.leaseCheckpointIntervalNanoseconds = 10_000_000_000
+        let member = try TestMember.ready(settings: settings)
+        defer { member.close() }
+        try grant(member, 7, ttl: 12)
+        member.advance(milliseconds: seconds * Self.second)
+        member.settle()
+        var (revocation, request) = (LeaseRevokeRequest(), LeaseGrantRequest())
+        (revocation.id, request.id, request.ttl) = (7, 7, 5000)
+        _ = member.propose(Proposal(.leaseRevoke, revocation))
+        _ = member.propose(Proposal(.leaseGrant, request))
+        member.advance(milliseconds: 2 * Self.second)
+        member.settle()
+        #expect(member.node.applier.leases.lease(LeaseID(7))?.remainingTTLSeconds == 5000)
+    }
+
     @Test func aRenewalFirstResetsTheCheckpoint() throws {
         var settings = checkpointing
         settings.leaseCheckpointIntervalNanoseconds = 10_000_000_000

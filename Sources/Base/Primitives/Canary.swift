@@ -137,7 +137,7 @@
     case leaseKeysOutdated
     /// A stream sends the responses to renewals in the order of their completion.
     case renewalsOvertake
-    /// A leader with a full backend revokes a lease that its waiting entries revoke and grant again.
+    /// A leader revokes a lease that its waiting entries revoke and grant again.
     case waitingRevocationsIgnored
     /// A client receives a lock although another one has it.
     case locksShared

@@ -97,7 +97,7 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case renewalCompletedEarly
     /// Revoking an expired lease failed and was retried.
     case nodeRevocationRetried
-    /// An expired lease was not revoked, because a committed revocation of it waited for the backend.
+    /// An expired lease was not revoked, because a revocation of it waited in the log.
     case nodeRevocationPostponed
     /// A request to the leader was repeated, because the leader gave no usable response.
     case nodeLeaderRequestRetried

@@ -21,7 +21,9 @@ extension LeaseKeeper {
         for index in indices { expired.append(state.applier.leases.lease(at: index).id) }
         let checkpoints = clock.takeCheckpoints(state.applier.leases)
         // A failed checkpoint is not repeated. The next one follows after the usual interval.
-        for request in checkpoints {
+        for var request in checkpoints {
+            request.checkpoints.removeAll { hasWaitingRevocation(of: LeaseID($0.id)) }
+            if request.checkpoints.isEmpty { continue }
             proposals.propose(Proposal(.leaseCheckpoint, request), asLeaderIn: clock.term)
         }
         if !indices.isEmpty || !checkpoints.isEmpty { nextCheck = state.now + Self.checkInterval }
@@ -33,8 +35,7 @@ extension LeaseKeeper {
         while !expired.isEmpty, revocationCount < Self.maxRevocationCount {
             let id = expired.removeFirst()
             guard let index = expiredIndex(of: id) else { continue }
-            // A client may already have seen the end of the lease at another member, and have granted it again.
-            guard !hasCommittedRevocation(of: id) else {
+            guard !hasWaitingRevocation(of: id) else {
                 reached(.nodeRevocationPostponed)
                 clock.retry(index)
                 continue
@@ -50,9 +51,10 @@ extension LeaseKeeper {
         }
     }
 
-    /// Returns whether a revocation of a lease is committed, but this leader has not applied it.
-    func hasCommittedRevocation(of id: LeaseID) -> Bool {
-        committedRevocations.contains(id, in: state.raft.log) && !Canary.waitingRevocationsIgnored.isChosen
+    /// Returns whether this leader's log has a revocation of a lease that is not applied. A later entry may grant the ID
+    /// again, and a proposal would then affect the new lease.
+    func hasWaitingRevocation(of id: LeaseID) -> Bool {
+        waitingRevocations.contains(id, in: state.raft.log) && !Canary.waitingRevocationsIgnored.isChosen
     }
 
     /// Returns the index of a lease if it is still expired. It may have been revoked and granted again since.
@@ -78,23 +80,26 @@ extension LeaseKeeper {
     }
 }
 
-/// The revocations that are committed but not applied, as while the backend is full.
-struct CommittedRevocations {
+/// The revocations in the log that are not applied.
+struct WaitingRevocations {
     /// In the order of the log, up to `searchedIndex`.
     private var found: Deque<(index: LogIndex, id: LeaseID)> = []
     /// The index of each lease's last revocation in `found`.
     private var lastIndexes: [LeaseID: LogIndex] = [:]
     private var searchedIndex = LogIndex.zero
+    private var searchedTerm = Term.zero
 
     /// Returns whether one of them names a lease. Examines each entry at most once.
-    ///
-    /// - Precondition: No snapshot is being installed.
     mutating func contains(_ id: LeaseID, in log: RaftLog) -> Bool {
+        // The entries were compacted, or replaced by another leader.
+        if log.term(at: searchedIndex) != searchedTerm { self = WaitingRevocations() }
         while let first = found.first, first.index <= log.appliedIndex {
             found.removeFirst()
             if lastIndexes[first.id] == first.index { lastIndexes[first.id] = nil }
         }
-        for entry in log.entries(after: max(searchedIndex, log.appliedIndex), through: log.committedIndex) {
+        for entry in log.entries(
+            after: max(searchedIndex, log.appliedIndex, log.compactedIndex), through: log.lastIndex)
+        {
             if entry.type == .normal, let data = entry.data,
                 data.protobufFieldCount(number: Proposal.Field.leaseRevoke.rawValue) > 0,
                 case .leaseRevoke(let request)? = try? InternalRaftRequest(decoding: data).operation
@@ -103,7 +108,8 @@ struct CommittedRevocations {
                 lastIndexes[LeaseID(request.id)] = LogIndex(entry.index)
             }
         }
-        searchedIndex = log.committedIndex
+        searchedIndex = log.lastIndex
+        searchedTerm = log.lastTerm
         return lastIndexes[id] != nil
     }
 }

@@ -49,7 +49,7 @@ package final class LeaseKeeper: Component {
     var expired: [LeaseID] = []
     /// Number of proposed revocations that are not applied yet.
     var revocationCount = 0
-    var committedRevocations = CommittedRevocations()
+    var waitingRevocations = WaitingRevocations()
     /// Earliest time of the next check for expired leases, in nanoseconds of the monotonic clock.
     var nextCheck: UInt64 = 0
     /// Renewals that arrived after their lease had expired. They wait for its revocation.
@@ -179,7 +179,7 @@ package final class LeaseKeeper: Component {
                 reached(.nodeRenewalOvertookEntries)
                 // The lease must outlast the wait for a revocation that fails, or for the reset of a checkpoint.
                 if !clock.isExpired(index) { clock.start(state.applier.leases.lease(at: index), at: index) }
-                if hasCommittedRevocation(of: renewal.id) { return serveAfterCommittedEntries(renewal) }
+                if hasWaitingRevocation(of: renewal.id) { return serveAfterCommittedEntries(renewal) }
             }
             renew(renewal, at: index)
         }

@@ -55,10 +55,10 @@ struct ClusterLeases {
     /// Checks a revocation when the first member applies it. It comes from a client or from a leader.
     mutating func isApplied(_ id: LeaseID, by entry: RaftEntry, now: UInt64) throws(SimulationFailure) {
         let time = proposals[[entry.index, entry.term]] ?? now
-        let end = earliestEnds.removeValue(forKey: id)
-        lastEnds[id] = now
+        // A proposal from before the previous revocation was meant for the previous lease.
+        let end = max(earliestEnds.removeValue(forKey: id) ?? 0, lastEnds.updateValue(now, forKey: id) ?? 0)
         if let requestID = entry.request?.header?.id, clientRevocations.remove(requestID) != nil { return }
-        guard let end, time < end else {
+        guard time < end else {
             expiryCount += 1
             return
         }
