@@ -205,8 +205,7 @@ import Testing
     /// If a revocation cannot be proposed, the member proposes it again later.
     @Test func aRejectedRevocationIsRetried() throws {
         var settings = TestMember.settings
-        settings.commitChangeCount = 1
-        settings.maxFrozenTableCount = 3
+        (settings.commitByteCount, settings.maxFrozenTableCount, settings.maxApplyLag) = (1, 3, 2)
         let member = try TestMember.ready(settings: settings)
         defer { member.close() }
         try grant(member, 7, ttl: 5)

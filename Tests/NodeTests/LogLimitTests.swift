@@ -273,6 +273,23 @@ import Testing
         #expect(responseCount == puts.count)
     }
 
+    /// The key of a cancelled lock would block the later callers until its lease ends.
+    @Test func aLongBacklogRejectsWritesButNoCleanup() throws {
+        let member = try TestMember.ready()
+        slowEntries(of: member, milliseconds: 1000)
+        for _ in 0..<Limits.maxApplyLag + 20 { member.put("key") }
+        for _ in 0..<2 { member.runLog() }
+        var deletion = DeleteRangeRequest()
+        deletion.key = Bytes(text: "key")
+        var proposal = Proposal(.deleteRange, deletion)
+        let rejection = member.reply(to: member.propose(proposal))
+        proposal.isCleanup = true
+        _ = member.propose(proposal)
+        slowEntries(of: member, milliseconds: 0)
+        member.settle()
+        #expect(rejection == .failure(.tooManyRequests) && member.node.mvcc.keyCount == 0)
+    }
+
     @Test func aFollowerLimitsItsLogWhileItsEntriesAreSlow() throws {
         var settings = TestCluster.settings
         settings.maxPendingLogByteCount = 30_000

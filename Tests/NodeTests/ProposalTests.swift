@@ -88,25 +88,20 @@ import Testing
         #expect(recordCount == 3)
     }
 
-    @Test func proposalsAreRejectedIfCommitsLagBehind() throws {
+    @Test func writesContinueWithFewTablesIfCommitsLagBehind() throws {
         var settings = TestMember.settings
         settings.commitChangeCount = 1
         settings.maxFrozenTableCount = 3
         let member = try TestMember.ready(settings: settings)
-        var rejected: RequestToken?
-        for number in 1...10 where rejected == nil {
+        let revisions = try (1...10).map { number in
             let token = member.put("key \(number)")
             if !member.logJobs.isEmpty { member.runLog() }
-            if case .failure? = member.reply(to: token) { rejected = token }
+            return try member.reply(to: token)?.get().revision
         }
-        let token = try #require(rejected)
-        #expect(member.reply(to: token) == .failure(.tooManyRequests))
-        #expect(member.node.store.frozenTableCount == 4)
+        #expect(revisions == Array(2...11) && member.node.store.frozenTableCount == 3)
         #expect(try member.rangeResponse(to: member.range("key 1")).count == 1, "reads continue")
         member.settle()
-        let later = member.put("later")
-        member.settle()
-        #expect(try #require(member.reply(to: later)).get().revision > 1)
+        #expect(member.node.store.committedIndex == member.node.store.appliedIndex)
     }
 
     /// A hash freezes the current memory table, even a small one. This must not cause rejections.

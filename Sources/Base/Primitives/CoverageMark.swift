@@ -111,7 +111,7 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case nodeCompactionKeptPace
     /// A compaction paused until its removals were committed.
     case nodeCompactionAwaitedCommit
-    /// Requests were rejected, because applying entries or committing to the backend lagged too far behind.
+    /// Requests were rejected, because too many committed entries were not applied.
     case nodeTooManyRequests
     /// Committed entries waited, because the uncommitted changes of the backend used too much memory.
     case nodeApplyPaused

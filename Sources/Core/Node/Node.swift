@@ -77,7 +77,7 @@ package final class Node {
         clientSnapshots = ClientSnapshots(state, backend: backend)
         peerSnapshots = PeerSnapshots(state, backend: backend)
         snapshotInstaller = SnapshotInstaller(state, clock: clock)
-        proposals = Proposals(state, leadership: leadership, backend: backend)
+        proposals = Proposals(state, leadership: leadership)
         quota = QuotaGuard(state, proposals: proposals)
         compactions = Compactions(state, backend: backend, proposals: proposals)
         longRanges = LongRanges(state)

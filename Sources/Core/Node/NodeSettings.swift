@@ -53,13 +53,15 @@ package struct NodeSettings: Sendable {
     package var commitChangeCount = 10_000
     /// Memory in bytes of the changes that triggers a commit of the backend at once.
     package var commitByteCount = 64 << 20
-    /// Number of full frozen tables that may wait for the backend commit.
+    /// Number of frozen tables from which on only `commitByteCount` freezes another one. Every read searches them.
     package var maxFrozenTableCount = 8
     /// Total size in bytes of the pending puts, deletions and transactions, above which large writes are rejected.
     package var maxPendingWriteByteCount = 128 << 20
     /// Memory in bytes of the entries that are not yet applied or synced, from which on the log is full. Forwarded
     /// proposals and expired proposals count, too.
     package var maxPendingLogByteCount = 1 << 30
+    /// Number of waiting committed entries above which proposals are rejected.
+    package var maxApplyLag = Limits.maxApplyLag
     /// Time in nanoseconds after which the remaining committed entries of a batch wait for the next step, so that
     /// heartbeats and reads continue. It limits the rate of renewals, each of which needs several rounds.
     package var applySliceNanoseconds: UInt64 = 5_000_000

@@ -33,7 +33,6 @@ package final class Proposals: Component {
 
     private let state: NodeState
     private let leadership: Leadership
-    private let backend: Backend
     private var pending = PendingProposals()
     private var held: [Held] = []
     private var heldByteCount = 0
@@ -44,10 +43,9 @@ package final class Proposals: Component {
     /// Total size in bytes of the pool `other`, above which large proposals are rejected.
     private static let maxOtherByteCount = 32 << 20
 
-    init(_ state: NodeState, leadership: Leadership, backend: Backend) {
+    init(_ state: NodeState, leadership: Leadership) {
         self.state = state
         self.leadership = leadership
-        self.backend = backend
     }
 
     /// Number of proposals that wait to be applied, including the member's own.
@@ -126,7 +124,7 @@ package final class Proposals: Component {
 
     private func propose(_ proposal: Proposal, from sender: Sender, waiter: Waiter) throws(EtcdError) {
         let unappliedCount = state.raft.log.committedIndex.rawValue - state.raft.log.appliedIndex.rawValue
-        guard unappliedCount <= Limits.maxApplyLag, !backend.isBehind else {
+        guard unappliedCount <= state.settings.maxApplyLag || proposal.isCleanup else {
             reached(.nodeTooManyRequests)
             throw .tooManyRequests
         }
@@ -379,8 +377,8 @@ package struct Proposal: Sendable {
     package var field: Field
     /// The encoded request.
     package var payload: Bytes
-    /// Whether the proposal reverts a change of a cancelled call. Its pool has no limit, because a rejected cleanup is
-    /// not retried.
+    /// Whether the proposal reverts a change of a cancelled call. Only a full log rejects it, because it is not
+    /// retried.
     package var isCleanup = false
 
     package init(_ field: Field, payload: Bytes) {

@@ -34,14 +34,6 @@ package final class Backend: Component {
         state.store.pendingByteCount + state.store.frozenByteCount > state.settings.maxUncommittedByteCount
     }
 
-    /// True if the backlog is too long; new proposals are then rejected. Small tables that were frozen for hashes or
-    /// snapshots do not count: many of these requests must not block writes.
-    var isBehind: Bool {
-        let limit = state.settings.maxFrozenTableCount
-        let store = state.store
-        return store.frozenTableCount > limit && store.frozenChangeCount > limit * state.settings.commitChangeCount
-    }
-
     var nextDeadline: UInt64 {
         // A snapshot that is being installed replaces the file. Nothing is committed to the old one.
         guard !state.raft.isInstalling else { return .max }
@@ -64,6 +56,7 @@ package final class Backend: Component {
         let store = state.store
         let isTableFull =
             store.pendingChangeCount >= state.settings.commitChangeCount
+            && store.frozenTableCount < state.settings.maxFrozenTableCount
             || store.pendingByteCount >= state.settings.commitByteCount
         let isScheduled =
             state.now - lastFreeze >= state.settings.commitIntervalNanoseconds && store.frozenTableCount == 0

@@ -238,6 +238,7 @@ package struct ClusterSettings: Equatable, Sendable {
         settings.persistsLeaseCheckpoints = leaseCheckpointNanoseconds > 0
         if leaseCheckpointNanoseconds > 0 { settings.leaseCheckpointIntervalNanoseconds = leaseCheckpointNanoseconds }
         settings.commitByteCount = commitByteCount
+        settings.maxApplyLag = 5 * member.sliceEntryCount
         settings.maxPendingLogByteCount = pendingLogByteCount
         settings.quotaByteCount = Int64(quotaByteCount)
         if spaceRetention > 0 {
