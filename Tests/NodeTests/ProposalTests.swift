@@ -88,20 +88,44 @@ import Testing
         #expect(recordCount == 3)
     }
 
-    @Test func writesContinueWithFewTablesIfCommitsLagBehind() throws {
+    @Test func writesWaitIfCommitsLagBehind() throws {
         var settings = TestMember.settings
         settings.commitChangeCount = 1
         settings.maxFrozenTableCount = 3
         let member = try TestMember.ready(settings: settings)
-        let revisions = try (1...10).map { number in
+        let tokens = (1...10).map { number in
             let token = member.put("key \(number)")
             if !member.logJobs.isEmpty { member.runLog() }
-            return try member.reply(to: token)?.get().revision
+            return token
         }
-        #expect(revisions == Array(2...11) && member.node.store.frozenTableCount == 3)
-        #expect(try member.rangeResponse(to: member.range("key 1")).count == 1, "reads continue")
+        #expect(member.node.mvcc.currentRevision == 5 && member.node.store.frozenTableCount == 4)
         member.settle()
-        #expect(member.node.store.committedIndex == member.node.store.appliedIndex)
+        #expect(try tokens.map { try member.reply(to: $0)?.get().revision } == Array(2...11))
+    }
+
+    @Test func aCompactionLeavesTablesForWrites() throws {
+        var settings = TestMember.settings
+        (settings.commitChangeCount, settings.compactionBatchCount) = (5, 5)
+        let member = try TestMember.ready(settings: settings)
+        for _ in 0..<200 { member.put("key") }
+        member.settle()
+        _ = member.compact(200)
+        member.runLog()
+        for _ in 0..<100 { member.advance(milliseconds: 10) }
+        member.put("key")
+        member.runLog()
+        #expect(member.node.store.frozenTableCount == 5 && member.node.mvcc.currentRevision == 202)
+    }
+
+    @Test func uncommittedChangesUseAQuarterOfTheQuota() throws {
+        var settings = TestMember.settings
+        settings.quotaByteCount = 40 << 20
+        let member = try TestMember.ready(settings: settings)
+        for _ in 0..<15 { member.put("key", Bytes(repeating: 1, count: 1 << 20)) }
+        while !member.logJobs.isEmpty { member.runLog() }
+        #expect(member.node.mvcc.currentRevision == 11)
+        member.settle()
+        #expect(member.node.mvcc.currentRevision == 16)
     }
 
     /// A hash freezes the current memory table, even a small one. This must not cause rejections.

@@ -53,7 +53,7 @@ package struct NodeSettings: Sendable {
     package var commitChangeCount = 10_000
     /// Memory in bytes of the changes that triggers a commit of the backend at once.
     package var commitByteCount = 64 << 20
-    /// Number of frozen tables from which on only `commitByteCount` freezes another one. Every read searches them.
+    /// Number of full frozen tables that may wait for the backend commit.
     package var maxFrozenTableCount = 8
     /// Total size in bytes of the pending puts, deletions and transactions, above which large writes are rejected.
     package var maxPendingWriteByteCount = 128 << 20
@@ -166,8 +166,11 @@ package struct NodeSettings: Sendable {
     /// Size in bytes of the uncommitted changes above which committed entries wait. etcd needs no such limit, because
     /// its writers wait for the commit.
     ///
-    /// Rejecting proposals would not suffice: a put of five bytes with `ignore_value` can write a megabyte.
-    var maxUncommittedByteCount: Int { maxFrozenTableCount * commitByteCount }
+    /// Rejecting proposals would not suffice: a put of five bytes with `ignore_value` can write a megabyte. The quota
+    /// does not count these changes, so they could fill a volume that was sized for a small one.
+    var maxUncommittedByteCount: Int {
+        min(maxFrozenTableCount * commitByteCount, quotaByteCount > 0 ? max(8 << 20, Int(quotaByteCount / 4)) : .max)
+    }
 
     /// A compaction waits for a commit once that may have to copy this many bytes.
     var maxCompactionCopyByteCount: Int { max(1, commitByteCount / 8) }

@@ -230,6 +230,9 @@ package final class Store {
     /// Number of frozen tables that are not committed yet, including those of a running commit.
     package var frozenTableCount: Int { frozenIndexes.count }
 
+    /// Number of changes in the frozen tables.
+    package var frozenChangeCount: Int { live.tables.dropFirst().reduce(0) { $0 + $1.count } }
+
     /// Estimated memory of the frozen tables, in bytes.
     package var frozenByteCount: Int { live.tables.dropFirst().reduce(0) { $0 + $1.byteCount } }
 

@@ -51,8 +51,8 @@ extension LeaseKeeper {
         }
     }
 
-    /// Returns whether this leader's log has a revocation of a lease that is not applied. A later entry may grant the ID
-    /// again, and a proposal would then affect the new lease.
+    /// Returns whether this leader's log has a revocation of a lease that is not applied. A later entry may grant the
+    /// ID again, and a proposal would then affect the new lease.
     func hasWaitingRevocation(of id: LeaseID) -> Bool {
         waitingRevocations.contains(id, in: state.raft.log) && !Canary.waitingRevocationsIgnored.isChosen
     }

@@ -32,6 +32,18 @@ package final class Backend: Component {
     /// True if no further entry may be applied before a commit.
     var isFull: Bool {
         state.store.pendingByteCount + state.store.frozenByteCount > state.settings.maxUncommittedByteCount
+            || hasTooManyChanges
+    }
+
+    /// True if compactions must leave the remaining tables to the entries.
+    var isHalfFull: Bool { state.store.frozenTableCount > state.settings.maxFrozenTableCount / 2 }
+
+    /// A commit may copy a page for each change, however small. Small tables that were frozen for hashes or snapshots
+    /// do not count: many of these requests must not block writes.
+    private var hasTooManyChanges: Bool {
+        let limit = state.settings.maxFrozenTableCount
+        let store = state.store
+        return store.frozenTableCount > limit && store.frozenChangeCount > limit * state.settings.commitChangeCount
     }
 
     var nextDeadline: UInt64 {
@@ -56,8 +68,7 @@ package final class Backend: Component {
         let store = state.store
         let isTableFull =
             store.pendingChangeCount >= state.settings.commitChangeCount
-            && store.frozenTableCount < state.settings.maxFrozenTableCount
-            || store.pendingByteCount >= state.settings.commitByteCount
+            || store.pendingByteCount >= min(state.settings.commitByteCount, state.settings.maxUncommittedByteCount / 2)
         let isScheduled =
             state.now - lastFreeze >= state.settings.commitIntervalNanoseconds && store.frozenTableCount == 0
         if isTableFull || (isScheduled && store.pendingChangeCount > 0) { freeze() }

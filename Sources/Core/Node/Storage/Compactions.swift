@@ -66,6 +66,7 @@ final class Compactions: Component {
 
     private var canCompact: Bool {
         state.mvcc.hasPendingCompaction && scan == .idle && backend.isCommitted(freezeCount: awaitedFreezeCount)
+            && !backend.isHalfFull
     }
 
     var nextDeadline: UInt64 {
