@@ -214,6 +214,8 @@ import Testing
         var settings = TestCluster.settings
         settings.snapshotEntryCount = 1
         settings.commitChangeCount = 1
+        // Each of the puts below fills a table, and must be applied before a commit.
+        settings.maxFrozenTableCount = 16
         let cluster = try TestCluster.ready(settings: settings)
         defer { cluster.close() }
         let leader = try cluster.theLeader()
