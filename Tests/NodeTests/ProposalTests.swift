@@ -99,6 +99,12 @@ import Testing
             return token
         }
         #expect(member.node.mvcc.currentRevision == 5 && member.node.store.frozenTableCount == 4)
+        var request = RangeRequest()
+        (request.key, request.serializable) = (Bytes(text: "key 1"), true)
+        let read = member.token()
+        member.node.reads.range(request, read)
+        member.pump()
+        #expect(try member.rangeResponse(to: read).count == 1, "serializable reads continue")
         member.settle()
         #expect(try tokens.map { try member.reply(to: $0)?.get().revision } == Array(2...11))
     }
