@@ -63,7 +63,7 @@ package struct NodeSettings: Sendable {
     /// Number of waiting committed entries above which proposals are rejected.
     package var maxApplyLag = Limits.maxApplyLag
     /// Time in nanoseconds after which the remaining committed entries of a batch wait for the next step, so that
-    /// heartbeats and reads continue. It limits the rate of renewals, each of which needs several rounds.
+    /// heartbeats and reads continue. A longer time slows renewals, because a renewal needs several rounds.
     package var applySliceNanoseconds: UInt64 = 5_000_000
     /// Maximum size in bytes of a lease's keys that a follower requests from the leader.
     package var maxForwardedKeyByteCount = 64 << 10

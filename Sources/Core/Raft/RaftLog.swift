@@ -45,7 +45,7 @@ package struct RaftLog {
 
     /// Approximate memory of an entry in bytes, in addition to its data.
     static let entryOverheadByteCount = 128
-    /// Maximum number of committed entries per round. Those that a pause takes back are copied again.
+    /// Maximum number of committed entries per round. After a pause, the unapplied entries are copied again.
     private static let maxReleaseCount: UInt64 = 16_384
 
     /// Creates a log from persisted entries, which count as synced.
