@@ -177,4 +177,20 @@ import Testing
         #expect(try bench.range(at: 5).count == 0)
         #expect(try bench.bucketKeys().first?.isTombstone == true)
     }
+
+    /// Each leaf has a record to remove and a much longer one to copy.
+    @Test(arguments: [100_000, .max]) func anOfflineCompactionReusesPagesAfterEachCommit(commitByteCount: Int) throws {
+        let bench = try Bench()
+        for number in 0..<600 {
+            try bench.put("kept\(number)", String(repeating: "v", count: 3000))
+            try bench.put("replaced")
+        }
+        try bench.commit()
+        let byteCount = bench.store.sizeByteCount
+        _ = try bench.mvcc.compact(to: 1201)
+        try bench.mvcc.finishCompactions(commitByteCount: commitByteCount)
+        try bench.commit()
+        #expect(try bench.bucketKeys().count == 601)
+        #expect((bench.store.sizeByteCount < byteCount * 3 / 2) == (commitByteCount < .max))
+    }
 }

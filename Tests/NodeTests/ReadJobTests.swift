@@ -72,6 +72,30 @@ import Watch
         #expect(member.hasResponse(request) && mvcc.counts.compactedRecordCount == 289 + recordCount / 4)
     }
 
+    /// Each leaf has a record to remove and a much longer one to copy. No commit ends while the entries arrive.
+    @Test(arguments: [false, true]) func queuedCompactionsCopyFewPagesInOneCommit(restarts: Bool) throws {
+        var settings = TestMember.settings
+        (settings.commitByteCount, settings.compactionSliceCount) = (50_000, 10)
+        var member = try TestMember.ready(settings: settings)
+        for number in 0..<600 {
+            member.put("kept\(number)", Bytes(repeating: 1, count: 3000))
+            member.put("replaced")
+            if number % 10 == 9 { member.commit() }
+        }
+        let byteCount = member.node.store.sizeByteCount
+        for revision in [Int64(1200), 1201] { _ = member.compact(revision) }
+        // The commit index is written with the next entry.
+        for count in [400, 1] {
+            for _ in 0..<count { member.put("next") }
+            while !member.logJobs.isEmpty { member.runLog() }
+        }
+        if restarts { member = try TestMember(disk: member.crashed(), settings: settings) }
+        for _ in 0..<20 { member.commit() }
+        let growth = member.node.store.sizeByteCount - byteCount
+        #expect(member.node.mvcc.isCompacted(through: 1200) && member.node.mvcc.currentRevision == 1602)
+        #expect(growth < 1_000_000, "the leaves have 2.4 MB")
+    }
+
     /// One commit for all removals would copy most pages of the file.
     @Test func aStartDoesNotFinishQueuedCompactionsAtOnce() throws {
         let member = try member { _ in }

@@ -61,11 +61,20 @@ extension MVCCStore {
     }
 
     /// Finishes the compactions up to a revision at once, for the offline tools. No scan may be in progress.
-    package func finishCompactions(through revision: Int64 = .max) throws(MVCCError) {
+    ///
+    /// - Parameter commitByteCount: The store is committed whenever the removals need more memory. Earlier changes do
+    ///   not count, so that their removed records need not be written.
+    package func finishCompactions(through revision: Int64 = .max, commitByteCount: Int) throws(MVCCError) {
         guard let last = compactions.lastIndex(where: { $0.revision <= revision }) else { return }
         // As after a restart, the last one does the work of all.
         compactions.removeFirst(last)
-        while !isCompacted(through: revision) { try compactionStep(budget: 10_000) }
+        var earlierByteCount = store.pendingByteCount
+        while !isCompacted(through: revision) {
+            try compactionStep(budget: 10_000)
+            guard store.pendingByteCount - earlierByteCount > commitByteCount else { continue }
+            earlierByteCount = 0
+            do throws(BoltError) { try store.commitChanges() } catch { throw .store(StoreError(error)) }
+        }
     }
 
     private func compactIndex(budget: Int) -> Int {
@@ -99,9 +108,9 @@ extension MVCCStore {
 
     /// Removes the records that a scan has found. Returns the number of records that it has read.
     package func remove(_ batch: CompactionBatch) -> Int {
-        for key in batch.deletedKeys { store.delete(.key, key: key) }
+        store.delete(.key, keys: batch.deletedKeys, copyByteCount: batch.copyByteCount)
         counts.compactedRecordCount &+= UInt64(batch.deletedKeys.count)
-        if !batch.deletedKeys.isEmpty { counts.compactionCopyByteCount &+= UInt64(batch.keptByteCount) }
+        counts.compactionCopyByteCount &+= UInt64(batch.copyByteCount)
         if let next = batch.next {
             reached(.mvccCompactionInSlices)
             compactions[0].recordPosition = next
@@ -207,13 +216,18 @@ package struct CompactionScan: Sendable {
             let isKept =
                 index.find(record.name(in: value))?.kept(compactingAt: job.revision)?.revision == record.revision
             batch.hasher.add(record, key: key, value: value) { isKept }
-            if isKept { batch.keptByteCount += value.byteCount } else { batch.deletedKeys.append(Bytes(copying: key)) }
+            if !isKept { batch.deletedKeys.append(Bytes(copying: key)) }
             batch.recordCount += 1
             byteCount += value.byteCount
             if batch.recordCount == maxRecordCount || byteCount >= maxByteCount {
                 batch.next = Bytes(copying: key) + [0]
             }
             return batch.next == nil
+        }
+        do throws(StoreError) {
+            batch.copyByteCount = try view.copyByteCount(.key, deleting: batch.deletedKeys)
+        } catch {
+            throw .store(error)
         }
         return batch
     }
@@ -226,8 +240,8 @@ package struct CompactionBatch: Sendable {
     var deletedKeys: [Bytes] = []
     /// Number of records read.
     var recordCount = 0
-    /// Total size of the records that remain.
-    var keptByteCount = 0
+    /// Total size of the leaves that a commit copies for the removals.
+    var copyByteCount = 0
     /// The key at which the next scan starts; nil after the last record.
     var next: Bytes?
 }

@@ -128,7 +128,7 @@ package struct MVCCCounts: Equatable, Sendable {
     package internal(set) var compactedRecordCount: UInt64 = 0
     /// Finished compactions.
     package internal(set) var compactionCount: UInt64 = 0
-    /// Total size of the records that compactions have kept near removed ones. Commits may have to copy them.
+    /// Total size of the leaves that commits may have to copy for the removals of compactions.
     package internal(set) var compactionCopyByteCount: UInt64 = 0
 
     private var operationCount: UInt64 { rangeCount &+ putCount &+ deleteCount }

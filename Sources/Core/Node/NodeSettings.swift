@@ -172,8 +172,9 @@ package struct NodeSettings: Sendable {
         min(maxFrozenTableCount * commitByteCount, quotaByteCount > 0 ? max(8 << 20, Int(quotaByteCount / 4)) : .max)
     }
 
-    /// A compaction waits for a commit once that may have to copy this many bytes.
-    var maxCompactionCopyByteCount: Int { max(1, commitByteCount / 8) }
+    /// A compaction waits for a commit once that may have to copy this many bytes. The rest of
+    /// `maxUncommittedByteCount` remains for the entries.
+    var maxCompactionCopyByteCount: Int { max(1, min(commitByteCount, maxUncommittedByteCount) / 8) }
 
     /// `--election-timeout` in ticks.
     var electionTickCount: Int {

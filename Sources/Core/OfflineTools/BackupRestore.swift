@@ -149,7 +149,7 @@ package struct BackupRestore {
     }
 
     private static func commit(_ applier: Applier) throws {
-        try applier.mvcc.finishCompactions()
+        try applier.mvcc.finishCompactions(commitByteCount: DirectoryRepair.commitByteCount)
         try applier.store.commitChanges()
     }
 

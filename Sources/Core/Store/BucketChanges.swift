@@ -170,6 +170,13 @@ struct ChangeTable: Sendable {
         byteCount += Self.overheadByteCount
     }
 
+    /// Deletes records, and adds the memory for the pages that their commit copies.
+    mutating func delete(_ bucket: Bucket, _ keys: [Bytes], copyByteCount: Int) {
+        assertAlways(copyByteCount == 0 || !keys.isEmpty, "a table without changes, which is never frozen, has no size")
+        for key in keys { set(bucket, key, nil) }
+        byteCount += copyByteCount
+    }
+
     /// Returns the change of a record: nil if it did not change, `.some(nil)` if it was deleted.
     func change(_ bucket: Bucket, of key: Bytes) -> Bytes?? {
         buckets[Int(bucket.rawValue)].change(of: key)

@@ -118,6 +118,14 @@ package final class Store {
         live.tables[0].set(bucket, key, nil)
     }
 
+    /// Deletes records that may be scattered over the file.
+    ///
+    /// - Parameter copyByteCount: the result of `StoreView.copyByteCount`. It counts as memory of the changes, because
+    ///   a commit builds all its pages before it writes them.
+    package func delete(_ bucket: Bucket, keys: [Bytes], copyByteCount: Int) {
+        live.tables[0].delete(bucket, keys, copyByteCount: copyByteCount)
+    }
+
     /// Number of changed keys since the last freeze.
     package var pendingChangeCount: Int { live.tables[0].count + (isIndexPending ? 1 : 0) }
 

@@ -86,6 +86,17 @@ package struct StoreView: Sendable {
         }
     }
 
+    /// Returns the size in bytes of the file's leaves that a commit copies to delete records.
+    ///
+    /// - Parameter keys: strictly ascending.
+    package func copyByteCount(_ bucket: Bucket, deleting keys: [Bytes]) throws(StoreError) -> Int {
+        do {
+            return try BucketReader(base, bucket: bucket.name).copyByteCount(deleting: keys)
+        } catch {
+            throw StoreError(error)
+        }
+    }
+
     private func compare(_ key: Bytes, _ other: RawSpan) -> Int {
         unsafe key.withUnsafeBytes { left in
             unsafe other.withUnsafeBytes { right in unsafe compareBytes(left, right) }

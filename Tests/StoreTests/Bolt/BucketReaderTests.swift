@@ -45,4 +45,16 @@ import Testing
         file.release(view)
         file.close()
     }
+
+    /// Each leaf has two records.
+    @Test(arguments: [([], 0), ([0], 1), ([0, 1], 0), ([1, 2], 2), ([0, 1, 2, 4, 5, 7, 99], 2)] as [(Bytes, Int)])
+    func deletionsCopyTheLeavesThatKeepARecord(keys: Bytes, leafCount: Int) throws {
+        let file = try BoltFile.open(disk: makeDisk(), path: path, settings: smallSettings)
+        let changes = (UInt8(0)..<10).map { BoltChange(key: [$0], value: Bytes(repeating: 1, count: 400)) }
+        try file.commit([BoltBucketChanges(bucket: [1], changes: changes, fillPercent: 90)])
+        let view = file.pin()
+        #expect(try BucketReader(view, bucket: [1]).copyByteCount(deleting: keys.map { [$0] }) == leafCount * 1024)
+        file.release(view)
+        file.close()
+    }
 }

@@ -168,12 +168,9 @@ private struct Replay {
             } catch {
                 throw .apply(error)
             }
-            for _ in 0..<pace.sliceCount(after: entry, in: applier.mvcc) {
-                do throws(MVCCError) {
-                    try applier.mvcc.compactionStep(budget: pace.sliceRecordCount)
-                } catch {
-                    throw .mvcc(error)
-                }
+            pace.applied(entry, to: applier.mvcc)
+            while pace.isBehind(applier.mvcc) {
+                do throws(MVCCError) { _ = try pace.step(applier.mvcc) } catch { throw .mvcc(error) }
             }
         }
     }

@@ -124,10 +124,11 @@ final class Compactions: Component {
     /// Advances a backlog of compactions after an entry was applied.
     func keepPace(with entry: RaftEntry) {
         let mvcc = state.mvcc
-        for _ in 0..<pace.sliceCount(after: entry, in: mvcc) where mvcc.hasPendingCompaction && !state.isStopped {
+        pace.applied(entry, to: mvcc)
+        while pace.isBehind(mvcc), !state.isStopped {
             reached(.nodeCompactionKeptPace)
             if scan == .running { scan = .outdated }
-            advance { () throws(MVCCError) in try mvcc.compactionStep(budget: pace.sliceRecordCount) }
+            advance { () throws(MVCCError) in try pace.step(mvcc) }
         }
     }
 
@@ -185,15 +186,28 @@ struct CompactionPace {
 
     /// Maximum number of records that a slice reads.
     let sliceRecordCount: Int
-    /// The required work in bytes that is too little for a slice.
+    /// The required work in bytes; negative after a slice has done more.
     private(set) var owedByteCount = 0
 
-    /// Returns the number of slices to execute after an entry.
-    mutating func sliceCount(after entry: RaftEntry, in mvcc: MVCCStore) -> Int {
-        guard mvcc.hasCompactionBacklog else { return 0 }
-        let sliceByteCount = RangeBudget.slice.byteCount
-        owedByteCount += Self.factor * max(entry.data?.count ?? 0, sliceByteCount / sliceRecordCount)
-        defer { owedByteCount %= sliceByteCount }
-        return owedByteCount / sliceByteCount
+    /// Adds the work that an entry requires.
+    mutating func applied(_ entry: RaftEntry, to mvcc: MVCCStore) {
+        guard mvcc.hasCompactionBacklog else { return owedByteCount = 0 }
+        owedByteCount += Self.factor * max(entry.data?.count ?? 0, RangeBudget.slice.byteCount / sliceRecordCount)
+    }
+
+    /// Returns whether a slice must precede the next entry.
+    func isBehind(_ mvcc: MVCCStore) -> Bool {
+        owedByteCount >= RangeBudget.slice.byteCount && mvcc.hasPendingCompaction
+    }
+
+    /// Executes a slice, and returns the number of records read.
+    ///
+    /// It counts for more if it changes large leaves, which only etcd writes. One entry could otherwise let a commit
+    /// copy many times its size.
+    mutating func step(_ mvcc: MVCCStore) throws(MVCCError) -> Int {
+        let before = mvcc.counts.compactionCopyByteCount
+        let recordCount = try mvcc.compactionStep(budget: sliceRecordCount)
+        owedByteCount -= max(RangeBudget.slice.byteCount, Int(mvcc.counts.compactionCopyByteCount &- before))
+        return recordCount
     }
 }

@@ -27,7 +27,7 @@ struct LogReplay {
                 _ = try applier.apply(entry) { _ in .unwanted }
                 if applier.auth.isEnabled { hasEnabledAuthentication = true }
                 guard store.pendingByteCount > DirectoryRepair.commitByteCount else { continue }
-                try applier.mvcc.finishCompactions(through: revision)
+                try applier.mvcc.finishCompactions(through: revision, commitByteCount: DirectoryRepair.commitByteCount)
                 try store.commitChanges()
             }
         } catch {

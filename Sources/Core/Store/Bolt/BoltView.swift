@@ -145,6 +145,25 @@ package final class BucketReader {
         return unsafe visit(value.bytes)
     }
 
+    /// Returns the size in bytes of the leaves that a commit copies to delete records: those that keep another one.
+    ///
+    /// - Parameter keys: strictly ascending. Missing keys are ignored.
+    func copyByteCount(deleting keys: [Bytes]) throws(BoltError) -> Int {
+        var byteCount = 0
+        var leafID: UInt64?
+        var keptCount = 0
+        for key in keys {
+            guard let (leaf, _) = unsafe try find(key.span.bytes) else { continue }
+            if exchange(&leafID, with: leaf.id) != leaf.id {
+                byteCount += leaf.byteCount
+                keptCount = leaf.count
+            }
+            keptCount -= 1
+            if keptCount == 0 { byteCount -= leaf.byteCount }
+        }
+        return byteCount
+    }
+
     private func find(_ key: RawSpan) throws(BoltError) -> (leaf: Page, index: Int)? {
         if let leaf, let index = unsafe key.withUnsafeBytes({ unsafe position(of: $0, in: leaf) }) {
             next = index + 1
