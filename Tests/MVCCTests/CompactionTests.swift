@@ -193,4 +193,20 @@ import Testing
         #expect(try bench.bucketKeys().count == 601)
         #expect((bench.store.sizeByteCount < byteCount * 3 / 2) == (commitByteCount < .max))
     }
+
+    /// etcd puts several large values into a leaf. Scans that ended within it would each expect a copy.
+    @Test func aScanReadsWholeLeaves() throws {
+        let bench = try Bench()
+        for _ in 0..<30 { try bench.put("replaced", String(repeating: "v", count: 1000)) }
+        try bench.commit()
+        _ = try bench.mvcc.compact(to: 31)
+        while bench.mvcc.compactsIndexNext { try bench.mvcc.compactionStep(budget: 100) }
+        while bench.mvcc.hasPendingCompaction {
+            let scan = bench.mvcc.beginCompactionScan(recordCount: 100, byteCount: 1500)
+            let batch = try scan.run()
+            bench.store.release(scan.view)
+            #expect(bench.mvcc.remove(batch) <= 3)
+        }
+        #expect(bench.mvcc.counts.compactionCopyByteCount == 4096 && bench.mvcc.counts.compactedRecordCount == 29)
+    }
 }

@@ -46,7 +46,7 @@ extension MVCCStore {
 
     /// Executes one slice of the oldest unfinished compaction: compacts some keys of the index, or removes some
     /// records. All records are read for the compaction's hash, so a slice also ends when it has read as many bytes as
-    /// a slice of a range may add to a response.
+    /// a slice of a range may add to a response, and the rest of that leaf.
     ///
     /// - Parameter budget: The maximum number of records to read.
     /// - Returns: The number of records read. A key of the index counts as a fraction of a record.
@@ -210,6 +210,7 @@ package struct CompactionScan: Sendable {
             hasher: job.hasher
                 ?? RecordHasher(revision: job.revision, compactedRevision: job.previousRevision, hashesAll: false))
         var byteCount = 0
+        var lastKey: Bytes?
         let end = Revision(main: job.revision + 1, sub: 0).bucketKey()
         try view.scanRecords(from: job.recordPosition, to: end) { (key, value) throws(StoreError) in
             let record = try BucketRecord(key: key, value: value)
@@ -219,7 +220,11 @@ package struct CompactionScan: Sendable {
             if !isKept { batch.deletedKeys.append(Bytes(copying: key)) }
             batch.recordCount += 1
             byteCount += value.byteCount
-            if batch.recordCount == maxRecordCount || byteCount >= maxByteCount {
+            // etcd puts several large values into a leaf. Only a scan of all of them shows that it needs no copy.
+            if byteCount >= maxByteCount, lastKey == nil { lastKey = try view.lastKey(.key, inLeafOf: key) }
+            var isLast = batch.recordCount == maxRecordCount
+            if let lastKey, !Bytes(copying: key).precedes(lastKey) { isLast = true }
+            if isLast {
                 batch.next = Bytes(copying: key) + [0]
             }
             return batch.next == nil

@@ -97,6 +97,15 @@ package struct StoreView: Sendable {
         }
     }
 
+    /// Returns the last key in the file's leaf that contains `key`; `key` itself if the file lacks it.
+    package func lastKey(_ bucket: Bucket, inLeafOf key: RawSpan) throws(StoreError) -> Bytes {
+        do {
+            return try BucketReader(base, bucket: bucket.name).lastKey(inLeafOf: key) ?? Bytes(copying: key)
+        } catch {
+            throw StoreError(error)
+        }
+    }
+
     private func compare(_ key: Bytes, _ other: RawSpan) -> Int {
         unsafe key.withUnsafeBytes { left in
             unsafe other.withUnsafeBytes { right in unsafe compareBytes(left, right) }

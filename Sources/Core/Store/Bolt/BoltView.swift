@@ -164,6 +164,12 @@ package final class BucketReader {
         return byteCount
     }
 
+    /// Returns the last key in the leaf of a record; nil if the record does not exist.
+    func lastKey(inLeafOf key: RawSpan) throws(BoltError) -> Bytes? {
+        guard let (leaf, index) = try find(key) else { return nil }
+        return unsafe Bytes(leaf.leafKey(max(index, leaf.count - 1)))
+    }
+
     private func find(_ key: RawSpan) throws(BoltError) -> (leaf: Page, index: Int)? {
         if let leaf, let index = unsafe key.withUnsafeBytes({ unsafe position(of: $0, in: leaf) }) {
             next = index + 1
