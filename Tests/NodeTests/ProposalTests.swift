@@ -135,8 +135,10 @@ import Testing
     }
 
     /// A hash freezes the current memory table, even a small one. This must not cause rejections.
-    @Test func manyHashesDuringACommitDoNotBlockWrites() throws {
-        let member = try TestMember.ready()
+    @Test(arguments: [10_000, .max]) func manyHashesDuringACommitDoNotBlockWrites(batchLimit: Int) throws {
+        var settings = TestMember.settings
+        settings.commitChangeCount = batchLimit
+        let member = try TestMember.ready(settings: settings)
         for number in 1...30 {
             let token = member.put("key \(number)")
             member.runLog()

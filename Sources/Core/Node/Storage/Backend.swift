@@ -43,7 +43,9 @@ package final class Backend: Component {
     private var hasTooManyChanges: Bool {
         let limit = state.settings.maxFrozenTableCount
         let store = state.store
-        return store.frozenTableCount > limit && store.frozenChangeCount > limit * state.settings.commitChangeCount
+        // A multiple of `--backend-batch-limit` could overflow.
+        return store.frozenTableCount > limit
+            && (store.frozenChangeCount - 1) / limit >= state.settings.commitChangeCount
     }
 
     var nextDeadline: UInt64 {
