@@ -91,6 +91,24 @@ import Testing
         #expect(member.node.applier.alarms.hasNoSpace && member.node.state.raft.log.lastIndex.rawValue == index + 4)
     }
 
+    /// All entries before the alarm are executed, also if their clients have given up and retried.
+    @Test(arguments: [false, true]) func waitingEntriesCannotMultiplyTheQuota(syncsLog: Bool) throws {
+        var settings = TestMember.settings
+        settings.quotaByteCount = 2 << 20
+        let member = try TestMember.ready(settings: settings)
+        defer { member.close() }
+        let token = member.token()
+        var count = 0
+        while count < 25, isAdmitted(member, token) {
+            member.put("key", Bytes(repeating: 1, count: 1 << 20))
+            if syncsLog { member.runLog() }
+            count += 1
+        }
+        let reply = member.reply(to: token)
+        #expect(count == (syncsLog ? 18 : 10) && reply == .failure(.tooManyRequests))
+        #expect(member.node.quota.admits(cost: 0, from: .anonymous, member.token()))
+    }
+
     @Test func requestsThatAddNoDataAreAccepted() throws {
         let member = try fullMember()
         defer { member.close() }

@@ -169,8 +169,11 @@ package struct NodeSettings: Sendable {
     /// Rejecting proposals would not suffice: a put of five bytes with `ignore_value` can write a megabyte. The quota
     /// does not count these changes, so they could fill a volume that was sized for a small one.
     var maxUncommittedByteCount: Int {
-        min(maxFrozenTableCount * commitByteCount, quotaByteCount > 0 ? max(8 << 20, Int(quotaByteCount / 4)) : .max)
+        min(maxFrozenTableCount * commitByteCount, quotaExcessByteCount)
     }
+
+    /// Size in bytes by which the uncommitted changes and the pending entries may each exceed the quota.
+    var quotaExcessByteCount: Int { quotaByteCount > 0 ? max(8 << 20, Int(quotaByteCount / 4)) : .max }
 
     /// A compaction waits for a commit once that may have to copy this many bytes. The rest of
     /// `maxUncommittedByteCount` remains for the entries.

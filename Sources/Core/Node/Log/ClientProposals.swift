@@ -211,7 +211,11 @@ package final class QuotaGuard {
         let byteCount = quota.byteCount(of: state.store)
         let reserve =
             cost <= Self.smallCost ? 0 : Int(quota.limitByteCount ?? 0) / 100 * state.settings.space.reservePercent
-        guard !quota.admits(cost: cost, databaseByteCount: byteCount + reserve) else { return true }
+        if quota.admits(cost: cost, databaseByteCount: byteCount + reserve) {
+            guard isExhaustedByPendingEntries(cost: cost) else { return true }
+            state.reject(token, .tooManyRequests)
+            return false
+        }
         var alarm = AlarmMember()
         alarm.memberID = state.memberID.rawValue
         alarm.alarm = .noSpace
@@ -223,6 +227,15 @@ package final class QuotaGuard {
             state.reject(token, .noSpace)
         }
         return false
+    }
+
+    /// Returns true if the pending entries may exceed the quota by far. They precede the alarm, so the retries during a
+    /// hung sync could fill the volume. This raises no alarm, because their compares may still fail.
+    private func isExhaustedByPendingEntries(cost: Int) -> Bool {
+        let byteCount = state.raft.log.pendingByteCount - state.settings.quotaExcessByteCount
+        guard byteCount > 0 else { return false }
+        return !state.applier.settings.quota.admits(
+            cost: cost, databaseByteCount: state.store.sizeInUseByteCount + byteCount)
     }
 
     private func rejectAfterAlarm(cost: Int, _ token: RequestToken) {
