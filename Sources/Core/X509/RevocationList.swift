@@ -17,7 +17,7 @@ package struct RevocationList: Equatable, Sendable {
         let isDER = file.first == DERTag.sequence.rawValue
         let lists = isDER ? [file] : PEM.blocks(in: file).filter { $0.label == "X509 CRL" }.map(\.contents)
         // `PEM` skips damaged blocks, whose revocations would be lost.
-        let isComplete = isDER || lists.count == file.ranges(of: Self.marker).count && !PEM.isTruncated(file)
+        let isComplete = isDER || lists.count == Self.markerCount(in: file) && !PEM.isTruncated(file)
         guard !lists.isEmpty, isComplete else { return nil }
         for list in lists {
             guard let entries = Self.entries(of: list) else { return nil }
@@ -27,6 +27,11 @@ package struct RevocationList: Equatable, Sendable {
 
     /// Returns true if the list has the serial number of a certificate.
     func contains(_ certificate: Certificate) -> Bool { serials.contains(certificate.serial) }
+
+    /// `ranges(of:)` would need a second for each megabyte.
+    private static func markerCount(in file: Bytes) -> Int {
+        file.indices.count { file[$0] == UInt8(ascii: "-") && file[$0...].starts(with: marker) }
+    }
 
     private static func entries(of list: Bytes) -> [ByteSlice]? {
         var reader = DERReader(list[...])

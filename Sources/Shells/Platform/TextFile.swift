@@ -5,14 +5,13 @@ package import Primitives
 
 /// Reads small files.
 package enum TextFile {
-    /// Maximum file size in bytes. Configuration files are smaller.
-    private static let maxByteCount = 16 << 20
-
     /// Returns the contents of a file or pipe. Invalid UTF-8 is replaced with replacement characters.
     package static func read(_ path: String) throws(DiskError) -> String { try readBytes(path).text }
 
     /// Returns the contents of a file or pipe.
-    package static func readBytes(_ path: String) throws(DiskError) -> Bytes {
+    ///
+    /// - Parameter maxByteCount: A longer file causes `EFBIG`. Configuration files are smaller than the default.
+    package static func readBytes(_ path: String, maxByteCount: Int = 16 << 20) throws(DiskError) -> Bytes {
         let descriptor = unsafe martlet_open(path, O_RDONLY, 0)
         if descriptor == -1 { throw DiskError.last("open", path) }
         defer { close(descriptor) }

@@ -157,6 +157,41 @@ import X509
         #expect(try rejection(folder.certificates())?.contains("no such file") == true)
     }
 
+    /// Writes a list of version 1 without revocations, followed by zeros.
+    private func writeRevocations(in folder: Folder, byteCount: Int) throws {
+        let fields = [0x30, 0, 0x30, 0, 0x17, 13] + Bytes(text: "260101000000Z")
+        folder.files.revocations = folder.path + "/revocations"
+        try Data([0x30, 26, 0x30, 19] + fields + [0x30, 0, 3, 1, 0]).write(to: URL(filePath: folder.files.revocations))
+        try #require(truncate(folder.files.revocations, byteCount) == 0)
+    }
+
+    /// The previous list lacks the new revocations, and the file will not become shorter.
+    @Test func aRevocationListThatOutgrowsItsLimitRejectsAllCertificates() throws {
+        let folder = try Folder(authorities: TestPEM.certificateA)
+        try writeRevocations(in: folder, byteCount: 100)
+        let failures = Failures()
+        let store = try CertificateStore(folder.files) { failures.append($0) }
+        for (byteCount, isAccepted) in [(17 << 20, true), (65 << 20, false), (100, true)] {
+            try writeRevocations(in: folder, byteCount: byteCount)
+            #expect((rejection(store.current().certificates) == nil) == isAccepted && failures.all.isEmpty)
+        }
+    }
+
+    /// A long list takes seconds, during which no connection is accepted.
+    @Test func anUnchangedRevocationListIsNotReadAgain() throws {
+        let folder = try Folder(authorities: TestPEM.certificateA)
+        try writeRevocations(in: folder, byteCount: 100)
+        let store = try CertificateStore(folder.files) { _ in }
+        let accesses = inotify_init1(Int32(IN_NONBLOCK | IN_CLOEXEC))
+        defer { close(accesses) }
+        try #require(inotify_add_watch(accesses, folder.files.revocations, UInt32(IN_ACCESS)) >= 0)
+        var events = Bytes(repeating: 0, count: 1024)
+        try folder.replace(folder.files.key, TestPEM.keyB)
+        #expect(rejection(store.current().certificates) == nil && read(accesses, &events, 1024) == -1)
+        try writeRevocations(in: folder, byteCount: 101)
+        #expect(rejection(store.current().certificates) == nil && read(accesses, &events, 1024) > 0)
+    }
+
     @Test func namesOfClients() throws {
         let folder = try Folder(authorities: TestPEM.certificateA)
         #expect(try rejection(folder.certificates()) == nil)

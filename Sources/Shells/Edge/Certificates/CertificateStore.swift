@@ -6,7 +6,7 @@ internal import X509
 
 /// The current certificates of a server. Changed files apply to the next connection; no restart is necessary.
 ///
-/// etcd reads the certificate and the key for each handshake, but the authorities only at the start. Here, all files
+/// etcd reads the certificate and the key for each handshake, but the authorities only at the start. Here, the files
 /// are read again if their status has changed. If a new file is invalid or does not match, its previous contents remain
 /// in use.
 package final class CertificateStore: Sendable {
@@ -56,15 +56,18 @@ package final class CertificateStore: Sendable {
         let (version, failures) = state.withLock { state -> (Version, [CertificateError]) in
             // The status is taken first, so that a change during the reading is noticed the next time.
             let status = Self.status(files)
-            let isChanged = exchange(&state.status, with: status) != status
-            let now = RealClock().monotonicNanoseconds()
-            guard isChanged || now >= state.retryTime else { return (state.version, []) }
+            let previousStatus = exchange(&state.status, with: status)
+            let isChanged = previousStatus != status
+            guard isChanged || RealClock().monotonicNanoseconds() >= state.retryTime else { return (state.version, []) }
             var certificates = state.version.certificates
-            let failures = certificates.reload(files)
+            let hasNewRevocations =
+                previousStatus.last != status.last
+                || state.failures.contains { if case .unusableRevocations = $0 { true } else { false } }
+            let failures = certificates.reload(files, hasNewRevocations: hasNewRevocations)
             if certificates != state.version.certificates {
                 state.version = Version(number: state.version.number + 1, certificates: certificates)
             }
-            state.retryTime = failures.isEmpty ? .max : now + Self.retryNanoseconds
+            state.retryTime = failures.isEmpty ? .max : RealClock().monotonicNanoseconds() + Self.retryNanoseconds
             let previous = exchange(&state.failures, with: failures)
             return (state.version, failures.filter { isChanged || !previous.contains($0) })
         }
@@ -72,6 +75,7 @@ package final class CertificateStore: Sendable {
         return version
     }
 
+    /// Returns the status of each file. That of the revocations is the last.
     private static func status(_ files: CertificateFiles) -> [FileStatus?] {
         [files.certificate, files.key, files.clientCertificate, files.clientKey, files.authorities, files.revocations]
             .map { FileStatus($0) }

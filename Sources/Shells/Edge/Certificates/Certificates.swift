@@ -1,4 +1,5 @@
 internal import Environment
+internal import Glibc
 internal import Platform
 package import Primitives
 package import X509
@@ -41,6 +42,9 @@ package struct Certificates: Equatable, Sendable {
         }
     }
 
+    /// Maximum size of a revocation list's file in bytes, which holds more than a million serial numbers.
+    private static let maxRevocationByteCount = 64 << 20
+
     /// The identity for accepted connections; nil if the server accepts none.
     package private(set) var server: Identity?
     /// The identity for connections to other servers; nil if there is none.
@@ -64,7 +68,12 @@ package struct Certificates: Equatable, Sendable {
         (server, client) = try Self.identities(files)
         policy = CertificatePolicy(clientAuthorities: nil, serverAuthorities: nil)
         trust(try Self.authorities(files.authorities, acceptsTruncation: true), files)
-        policy.revocations = Self.revocations(files.revocations)
+        do {
+            policy.revocations = try Self.revocations(files.revocations)
+        } catch {
+            // As in etcd, an unusable list does not prevent the start.
+            policy.revocations = .unusable(reason: "\(error)")
+        }
         policy.allowedCommonNames = files.allowedCommonNames.map { Bytes(text: $0) }
         policy.allowedHosts = files.allowedHosts
         policy.checksClientAddress = files.checksClientAddress
@@ -76,7 +85,9 @@ package struct Certificates: Equatable, Sendable {
     /// The identities, the authorities and the revocations are independent, so that a key that does not match delays no
     /// revocation. Changes that would lock out clients by accident are not used. They usually result from a file that
     /// is being rewritten in place.
-    mutating func reload(_ files: CertificateFiles) -> [CertificateError] {
+    ///
+    /// - Parameter hasNewRevocations: False to keep a valid list. A long one takes seconds to parse.
+    mutating func reload(_ files: CertificateFiles, hasNewRevocations: Bool) -> [CertificateError] {
         var failures: [CertificateError] = []
         do {
             (server, client) = try Self.identities(files)
@@ -92,9 +103,12 @@ package struct Certificates: Equatable, Sendable {
         } catch {
             failures.append(error)
         }
-        switch (policy.revocations, Self.revocations(files.revocations)) {
-        case (.list, .unusable(let reason)): failures.append(.unusableRevocations(reason: reason))
-        case (_, let revocations): policy.revocations = revocations
+        let hasList = if case .list = policy.revocations { true } else { false }
+        guard hasNewRevocations || !hasList else { return failures }
+        do {
+            policy.revocations = try Self.revocations(files.revocations)
+        } catch {
+            if hasList { failures.append(error) } else { policy.revocations = .unusable(reason: "\(error)") }
         }
         return failures
     }
@@ -131,15 +145,23 @@ package struct Certificates: Equatable, Sendable {
         }
     }
 
-    /// Reads a revocation list. As in etcd, an unusable list does not prevent the start.
-    private static func revocations(_ path: String) -> CertificatePolicy.Revocations {
+    /// Reads a revocation list. One that is too long rejects all certificates: it has grown, so the previous list lacks
+    /// revocations.
+    ///
+    /// - Throws: `.unusableRevocations` if the file is unreadable or malformed.
+    private static func revocations(_ path: String) throws(CertificateError) -> CertificatePolicy.Revocations {
         if path.isEmpty { return .list(RevocationList()) }
-        do {
-            return RevocationList(file: try read(path)).map { .list($0) }
-                ?? .unusable(reason: "\(path) is not a certificate revocation list")
+        let file: Bytes
+        do throws(DiskError) {
+            file = try TextFile.readBytes(path, maxByteCount: maxRevocationByteCount)
         } catch {
-            return .unusable(reason: "\(error)")
+            guard error.kind == .other(EFBIG) else { throw .unusableRevocations(reason: "\(error)") }
+            return .unusable(reason: "\(path) is longer than \(maxRevocationByteCount >> 20) MiB")
         }
+        guard let list = RevocationList(file: file) else {
+            throw .unusableRevocations(reason: "\(path) is not a certificate revocation list")
+        }
+        return .list(list)
     }
 
     private static func read(_ path: String) throws(CertificateError) -> Bytes {
