@@ -13,6 +13,20 @@ import Testing
         #expect(tls.failures.isEmpty)
     }
 
+    /// Each version can have a revocation list of many megabytes.
+    @Test func establishedConnectionsDoNotKeepReplacedFiles() throws {
+        let (port, tls) = (try TestPort(tls: TestTLS(.server)), try TestTLS(.client, authorities: TestIdentity.a))
+        let client = try port.connect(tls)
+        let server = try port.accept(client)
+        weak var previous: TLSConfiguration?
+        previous = tls.context.current()
+        try tls.replaceIdentity(TestIdentity.c)
+        #expect(tls.context.current().version.number == 1)
+        server.write("open")
+        try client.expect("open")
+        #expect(previous == nil)
+    }
+
     @Test func invalidFilesAreReportedOnceAndIgnored() throws {
         let tls = try TestTLS(.server)
         let (port, trusting) = (try TestPort(tls: tls), try TestTLS(.client, authorities: TestIdentity.a))

@@ -28,7 +28,8 @@ final class TLSSession {
     let ssl: OpaquePointer
     private let socket: Socket
     private let context: TLSContext
-    private let configuration: TLSConfiguration
+    /// nil after the handshake, so that old connections keep no replaced revocation lists in memory.
+    private var configuration: TLSConfiguration?
     private let party: CertificatePolicy.Party
     /// The other side's certificates as it has sent them.
     private var chain: [Bytes] = []
@@ -54,7 +55,8 @@ final class TLSSession {
         self.context = context
         self.socket = socket
         self.party = party
-        configuration = context.current()
+        let configuration = context.current()
+        self.configuration = configuration
         guard let ssl = unsafe SSL_new(configuration.pointer), let transport = unsafe BIO_new(Self.transport) else {
             unreachable("OpenSSL has no memory")
         }
@@ -106,6 +108,7 @@ final class TLSSession {
             }
         }
         isStarved = false
+        guard let configuration = configuration.take() else { return .failed(.tls("tls: repeated handshake")) }
         guard configuration.verifiesOtherSide else { return .complete(nil) }
         guard case .success(let identity)? = verdict.take() else {
             return .failed(.tls("tls: the certificate was not verified"))
@@ -153,7 +156,8 @@ final class TLSSession {
         let session = unsafe owner(of: SSL_get_rbio(ssl))
         let credentials = Credentials(chain: session.chain, party: session.party)
         let leaf = unsafe X509_STORE_CTX_get0_cert(store)
-        let result = session.configuration.identities
+        guard let configuration = session.configuration else { return 0 }
+        let result = configuration.identities
             .verify(credentials, unixSeconds: TLSContext.unixSeconds()) { unsafe OpenSSLKey(of: leaf) }
             .flatMap { unsafe $0.key.assign(to: leaf) ? .success($0.identity) : .failure(.unsupportedKey) }
         session.verdict = result
