@@ -41,7 +41,7 @@ extension Server {
         }
         return try CertificateStore(files) { reason in
             log.error(
-                "changed certificates are invalid; the previous ones remain in use",
+                "changed certificates are invalid and not in use",
                 metadata: ["tls-info": "\(files)", "error": "\(reason)"])
         } reportRejection: { address, reason in
             // etcd v3.6 `server/embed/config_logging.go`.

@@ -173,15 +173,18 @@ import X509
         let store = try CertificateStore(folder.files) { failures.append($0) }
         for (byteCount, isAccepted) in [(17 << 20, true), (65 << 20, false), (100, true)] {
             try writeRevocations(in: folder, byteCount: byteCount)
-            #expect((rejection(store.current().certificates) == nil) == isAccepted && failures.all.isEmpty)
+            #expect((rejection(store.current().certificates) == nil) == isAccepted)
         }
+        #expect(failures.all == ["\(folder.files.revocations) is longer than 64 MiB; all certificates are rejected"])
     }
 
     /// A long list takes seconds, during which no connection is accepted.
-    @Test func anUnchangedRevocationListIsNotReadAgain() throws {
+    @Test(arguments: [false, true]) func anUnchangedRevocationListIsNotReadAgain(isTruncated: Bool) throws {
         let folder = try Folder(authorities: TestPEM.certificateA)
         try writeRevocations(in: folder, byteCount: 100)
         let store = try CertificateStore(folder.files) { _ in }
+        if isTruncated { try writeRevocations(in: folder, byteCount: 10) }
+        _ = store.current()
         let accesses = inotify_init1(Int32(IN_NONBLOCK | IN_CLOEXEC))
         defer { close(accesses) }
         try #require(inotify_add_watch(accesses, folder.files.revocations, UInt32(IN_ACCESS)) >= 0)

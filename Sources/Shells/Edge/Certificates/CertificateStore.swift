@@ -62,7 +62,7 @@ package final class CertificateStore: Sendable {
             var certificates = state.version.certificates
             let hasNewRevocations =
                 previousStatus.last != status.last
-                || state.failures.contains { if case .unusableRevocations = $0 { true } else { false } }
+                || state.failures.contains { if case .unreadableRevocations = $0 { true } else { false } }
             let failures = certificates.reload(files, hasNewRevocations: hasNewRevocations)
             if certificates != state.version.certificates {
                 state.version = Version(number: state.version.number + 1, certificates: certificates)

@@ -43,7 +43,7 @@ package struct Certificates: Equatable, Sendable {
     }
 
     /// Maximum size of a revocation list's file in bytes, which holds more than a million serial numbers.
-    private static let maxRevocationByteCount = 64 << 20
+    fileprivate static let maxRevocationByteCount = 64 << 20
 
     /// The identity for accepted connections; nil if the server accepts none.
     package private(set) var server: Identity?
@@ -86,7 +86,7 @@ package struct Certificates: Equatable, Sendable {
     /// revocation. Changes that would lock out clients by accident are not used. They usually result from a file that
     /// is being rewritten in place.
     ///
-    /// - Parameter hasNewRevocations: False to keep a valid list. A long one takes seconds to parse.
+    /// - Parameter hasNewRevocations: False to skip the list. A long one takes seconds to parse.
     mutating func reload(_ files: CertificateFiles, hasNewRevocations: Bool) -> [CertificateError] {
         var failures: [CertificateError] = []
         do {
@@ -103,12 +103,14 @@ package struct Certificates: Equatable, Sendable {
         } catch {
             failures.append(error)
         }
-        let hasList = if case .list = policy.revocations { true } else { false }
-        guard hasNewRevocations || !hasList else { return failures }
+        guard hasNewRevocations else { return failures }
         do {
             policy.revocations = try Self.revocations(files.revocations)
         } catch {
-            if hasList { failures.append(error) } else { policy.revocations = .unusable(reason: "\(error)") }
+            failures.append(error)
+            // A list that has become too long will stay so, and the previous one lacks revocations.
+            if case .list = policy.revocations, error != .longRevocations(path: files.revocations) { return failures }
+            policy.revocations = .unusable(reason: "\(error)")
         }
         return failures
     }
@@ -145,22 +147,15 @@ package struct Certificates: Equatable, Sendable {
         }
     }
 
-    /// Reads a revocation list. One that is too long rejects all certificates: it has grown, so the previous list lacks
-    /// revocations.
-    ///
-    /// - Throws: `.unusableRevocations` if the file is unreadable or malformed.
     private static func revocations(_ path: String) throws(CertificateError) -> CertificatePolicy.Revocations {
         if path.isEmpty { return .list(RevocationList()) }
         let file: Bytes
         do throws(DiskError) {
             file = try TextFile.readBytes(path, maxByteCount: maxRevocationByteCount)
         } catch {
-            guard error.kind == .other(EFBIG) else { throw .unusableRevocations(reason: "\(error)") }
-            return .unusable(reason: "\(path) is longer than \(maxRevocationByteCount >> 20) MiB")
+            throw error.kind == .other(EFBIG) ? .longRevocations(path: path) : .unreadableRevocations("\(error)")
         }
-        guard let list = RevocationList(file: file) else {
-            throw .unusableRevocations(reason: "\(path) is not a certificate revocation list")
-        }
+        guard let list = RevocationList(file: file) else { throw .malformedRevocations(path: path) }
         return .list(list)
     }
 
@@ -232,8 +227,9 @@ package enum CertificateError: Error, Equatable, Sendable, CustomStringConvertib
     case noAuthorities(path: String)
     /// A changed file of authorities ends within a certificate.
     case truncated(path: String)
-    /// A changed revocation list is missing or malformed.
-    case unusableRevocations(reason: String)
+    case unreadableRevocations(String)
+    case malformedRevocations(path: String)
+    case longRevocations(path: String)
 
     package var description: String {
         switch self {
@@ -249,7 +245,10 @@ package enum CertificateError: Error, Equatable, Sendable, CustomStringConvertib
         case .mismatch: "tls: private key does not match public key"
         case .noAuthorities(let path): "\(path) contains no certificate of an authority"
         case .truncated(let path): "\(path) ends within a certificate"
-        case .unusableRevocations(let reason): reason
+        case .unreadableRevocations(let reason): reason
+        case .malformedRevocations(let path): "\(path) is not a certificate revocation list"
+        case .longRevocations(let path):
+            "\(path) is longer than \(Certificates.maxRevocationByteCount >> 20) MiB; all certificates are rejected"
         }
     }
 }
