@@ -92,7 +92,8 @@ import Testing
     }
 
     /// All entries before the alarm are executed, also if their clients have given up and retried.
-    @Test(arguments: [false, true]) func waitingEntriesCannotMultiplyTheQuota(syncsLog: Bool) throws {
+    /// A burst that waits only for the log is accepted: it may consist of failing compares.
+    @Test(arguments: [false, true]) func entriesBehindAFullBackendCannotMultiplyTheQuota(syncsLog: Bool) throws {
         var settings = TestMember.settings
         settings.quotaByteCount = 2 << 20
         let member = try TestMember.ready(settings: settings)
@@ -105,7 +106,7 @@ import Testing
             count += 1
         }
         let reply = member.reply(to: token)
-        #expect(count == (syncsLog ? 18 : 10) && reply == .failure(.tooManyRequests))
+        #expect(count == (syncsLog ? 18 : 25) && reply == (syncsLog ? .failure(.tooManyRequests) : nil))
         #expect(member.node.quota.admits(cost: 0, from: .anonymous, member.token()))
     }
 

@@ -78,7 +78,7 @@ package final class Node {
         peerSnapshots = PeerSnapshots(state, backend: backend)
         snapshotInstaller = SnapshotInstaller(state, clock: clock)
         proposals = Proposals(state, leadership: leadership)
-        quota = QuotaGuard(state, proposals: proposals)
+        quota = QuotaGuard(state, backend: backend, proposals: proposals)
         compactions = Compactions(state, backend: backend, proposals: proposals)
         longRanges = LongRanges(state)
         readOnlyTxns = ReadOnlyTxns(state)

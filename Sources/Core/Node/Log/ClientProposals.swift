@@ -186,6 +186,7 @@ package final class QuotaGuard {
     private static let smallCost = 1280
 
     private let state: NodeState
+    private let backend: Backend
     private let proposals: Proposals
     /// Requests rejected for lack of space. Their responses wait until the NOSPACE alarm is applied.
     private var rejected: [RequestToken] = []
@@ -193,8 +194,9 @@ package final class QuotaGuard {
     private var rejectedByteCount = 0
     private var isRaisingAlarm = false
 
-    init(_ state: NodeState, proposals: Proposals) {
+    init(_ state: NodeState, backend: Backend, proposals: Proposals) {
         self.state = state
+        self.backend = backend
         self.proposals = proposals
     }
 
@@ -229,11 +231,11 @@ package final class QuotaGuard {
         return false
     }
 
-    /// Returns true if the pending entries may exceed the quota by far. They precede the alarm, so the retries during a
-    /// hung sync could fill the volume. This raises no alarm, because their compares may still fail.
+    /// Returns true if the entries behind a full backend may exceed the quota by far. They precede the alarm, so the
+    /// retries during a hung commit could fill the volume. This raises no alarm, because their compares may still fail.
     private func isExhaustedByPendingEntries(cost: Int) -> Bool {
         let byteCount = state.raft.log.pendingByteCount - state.settings.quotaExcessByteCount
-        guard byteCount > 0 else { return false }
+        guard byteCount > 0, backend.isFull else { return false }
         return !state.applier.settings.quota.admits(
             cost: cost, databaseByteCount: state.store.sizeInUseByteCount + byteCount)
     }
