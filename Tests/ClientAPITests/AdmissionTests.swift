@@ -9,11 +9,11 @@ extension Admission {
     /// Admits a request at time zero, and ignores the calls that it displaces.
     fileprivate func admit(
         _ call: CallID, _ method: EtcdMethod, _ message: RawSpan = RawSpan(), byteCount: Int,
-        isReadOnlyTxn: Bool = false, client: String = "a"
+        isReadOnlyTxn: Bool = false, isSerializable: Bool = false, client: String = "a"
     ) throws(EtcdError) -> Bool {
         try admit(
-            call, method, message, byteCount: byteCount, isReadOnlyTxn: isReadOnlyTxn, now: 0, client: { client },
-            displace: { _ in })
+            call, method, message, byteCount: byteCount, isReadOnlyTxn: isReadOnlyTxn, isSerializable: isSerializable,
+            now: 0, client: { client }, displace: { _ in })
     }
 }
 
@@ -93,9 +93,14 @@ extension Admission {
         #expect(displaced == [call(1)] && admission.rejectedCount == 1 && admission.waitingCount == 1)
     }
 
-    @Test func smallRangesThatWaitInTheNodeLeaveRoomForOthers() throws {
+    @Test func serializableRangesDoNotWaitForLinearizableOnes() throws {
+        #expect(try (UInt32(0)..<20).count { try admission.admit(call($0), .range, byteCount: 0) } == 16)
+        #expect(try admission.admit(call(20), .range, byteCount: 0, isSerializable: true))
+    }
+
+    @Test(arguments: [false, true]) func smallRangesThatWaitInTheNodeLeaveRoomForOthers(isSerializable: Bool) throws {
         for index in UInt32(0)...4 {
-            _ = try admission.admit(call(index), .range, byteCount: 100_000)
+            _ = try admission.admit(call(index), .range, byteCount: 100_000, isSerializable: isSerializable)
         }
         #expect(admission.next() == nil)
         let cost = admission.runningCost

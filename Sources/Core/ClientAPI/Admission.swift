@@ -28,17 +28,20 @@ package final class Admission {
     /// The kinds of requests. The raw value is the index of their lane.
     private enum Kind: Int, CaseIterable {
         case read, write, list, largeWrite, password
+        /// Without a quorum, linearizable reads fill their lane until they time out, also those of strangers.
+        case serializableRead
         /// Read-only transactions can take seconds each, and wait for each other after their admission
         /// (`ReadOnlyTxns`).
         case readOnlyTxn, largeReadOnlyTxn
 
         /// - Parameter byteCount: Estimated number of bytes that the request reads.
-        init(_ method: EtcdMethod, byteCount: Int, isReadOnlyTxn: Bool) {
+        init(_ method: EtcdMethod, byteCount: Int, isReadOnlyTxn: Bool, isSerializable: Bool) {
             let isLarge = byteCount >= Admission.largeByteCount
             self =
                 switch method {
                 case .authenticate, .userAdd, .userChangePassword: .password
                 case .txn where isReadOnlyTxn: isLarge ? .largeReadOnlyTxn : .readOnlyTxn
+                case .range where isSerializable && !isLarge: .serializableRead
                 case .range: isLarge ? .list : .read
                 default: isLarge ? .largeWrite : .write
                 }
@@ -49,7 +52,8 @@ package final class Admission {
         /// The member's capacity is divided by these numbers for the running and the waiting requests of this kind.
         var divisors: (running: Int, waiting: Int) {
             switch self {
-            case .read, .write, .largeWrite, .readOnlyTxn, .largeReadOnlyTxn: (running: 4, waiting: 4)
+            case .read, .serializableRead, .write, .largeWrite, .readOnlyTxn, .largeReadOnlyTxn:
+                (running: 4, waiting: 4)
             case .list: (running: 1, waiting: 4)
             // A password takes thousands of times as long as a small request. By default, 16 run and 4,000 can wait.
             case .password: (running: 4096, waiting: 16)
@@ -154,12 +158,13 @@ package final class Admission {
     /// - Throws: `overloaded`.
     func admit(
         _ call: CallID, _ method: EtcdMethod, _ message: RawSpan, byteCount: Int, isReadOnlyTxn: Bool = false,
-        now: UInt64, client: () -> String, displace: (CallID) -> Void
+        isSerializable: Bool = false, now: UInt64, client: () -> String, displace: (CallID) -> Void
     ) throws(EtcdError) -> Bool {
         // A request that `next` has returned is dispatched a second time.
         if isRunning(call) { return true }
         let cost = Limits.callByteCount + message.byteCount + byteCount
-        let lane = Kind(method, byteCount: byteCount, isReadOnlyTxn: isReadOnlyTxn).rawValue
+        let lane = Kind(method, byteCount: byteCount, isReadOnlyTxn: isReadOnlyTxn, isSerializable: isSerializable)
+            .rawValue
         if hasRoom(in: lane), waitingCount == 0 || lanes[lane].queue.isEmpty {
             start(call, in: lane, cost: cost, messageByteCount: message.byteCount)
             return true
@@ -189,7 +194,9 @@ package final class Admission {
     /// Releases the estimate of a small range that now waits for `ResponseBudget`. A few hundred such ranges would
     /// otherwise block the reads of single keys.
     func releaseEstimate(of call: CallID) {
-        guard isRunning(call), let request = running[call.arrayIndex], request.lane == Kind.read.rawValue else {
+        guard isRunning(call), let request = running[call.arrayIndex],
+            request.lane == Kind.read.rawValue || request.lane == Kind.serializableRead.rawValue
+        else {
             return
         }
         let charge = min(request.charge, Limits.callByteCount + request.messageByteCount)
@@ -337,13 +344,13 @@ extension EtcdServices {
     /// when it is admitted.
     func admit(
         _ method: EtcdMethod, _ message: RawSpan, reading byteCount: Int = 0, isReadOnlyTxn: Bool = false,
-        _ token: RequestToken
+        isSerializable: Bool = false, _ token: RequestToken
     ) throws(EtcdError) -> Bool {
         assertAlways(method.needsAdmission, "only one limit counts a request")
         let call = CallID(token)
         return try admission.admit(
-            call, method, message, byteCount: byteCount, isReadOnlyTxn: isReadOnlyTxn, now: node.now,
-            client: { identity(of: call) }, displace: { fail($0, .overloaded) })
+            call, method, message, byteCount: byteCount, isReadOnlyTxn: isReadOnlyTxn, isSerializable: isSerializable,
+            now: node.now, client: { identity(of: call) }, displace: { fail($0, .overloaded) })
     }
 
     func executeWaitingRequests() {

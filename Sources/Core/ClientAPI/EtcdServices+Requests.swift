@@ -91,7 +91,10 @@ extension EtcdServices {
         let request = try decode(RangeRequest.self, message)
         try RequestChecks.check(request)
         let sender = sender(token)
-        guard try admit(.range, message, reading: estimatedByteCount(of: request, from: sender), token) else { return }
+        let byteCount = estimatedByteCount(of: request, from: sender)
+        guard try admit(.range, message, reading: byteCount, isSerializable: request.serializable, token) else {
+            return
+        }
         node.reads.range(request, from: sender, token)
     }
 
