@@ -145,7 +145,7 @@ package final class BucketReader {
         return unsafe visit(value.bytes)
     }
 
-    /// Returns the size in bytes of the leaves that a commit copies to delete records: those that keep another one.
+    /// Returns the size in bytes of the leaves that a commit copies to delete records. Emptied leaves need no copy.
     ///
     /// - Parameter keys: strictly ascending. Missing keys are ignored.
     func copyByteCount(deleting keys: [Bytes]) throws(BoltError) -> Int {
