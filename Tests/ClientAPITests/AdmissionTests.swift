@@ -9,11 +9,11 @@ extension Admission {
     /// Admits a request at time zero, and ignores the calls that it displaces.
     fileprivate func admit(
         _ call: CallID, _ method: EtcdMethod, _ message: RawSpan = RawSpan(), byteCount: Int,
-        isReadOnlyTxn: Bool = false, isSerializable: Bool = false, client: String = "a"
+        access: Access? = nil, client: String = "a"
     ) throws(EtcdError) -> Bool {
         try admit(
-            call, method, message, byteCount: byteCount, isReadOnlyTxn: isReadOnlyTxn, isSerializable: isSerializable,
-            now: 0, client: { client }, displace: { _ in })
+            call, method, message, access: access ?? (method == .range ? .linearizableRead : .write),
+            byteCount: byteCount, now: 0, client: { client }, displace: { _ in })
     }
 }
 
@@ -89,18 +89,24 @@ extension Admission {
         _ = try unsafe admission.admit(call(1), .range, message.span.bytes, byteCount: 1 << 20, client: "b")
         var displaced: [CallID] = []
         _ = try admission.admit(
-            call(2), .range, RawSpan(), byteCount: 1 << 20, now: 0, client: { "c" }, displace: { displaced.append($0) })
+            call(2), .range, RawSpan(), access: .linearizableRead, byteCount: 1 << 20, now: 0, client: { "c" },
+            displace: { displaced.append($0) })
         #expect(displaced == [call(1)] && admission.rejectedCount == 1 && admission.waitingCount == 1)
     }
 
-    @Test func serializableRangesDoNotWaitForLinearizableOnes() throws {
-        #expect(try (UInt32(0)..<20).count { try admission.admit(call($0), .range, byteCount: 0) } == 16)
-        #expect(try admission.admit(call(20), .range, byteCount: 0, isSerializable: true))
+    @Test(arguments: [EtcdMethod.range, .txn])
+    func serializableReadsDoNotWaitForLinearizableOnes(method: EtcdMethod) throws {
+        let admittedCount = try (UInt32(0)..<20).count {
+            try admission.admit(call($0), method, byteCount: 0, access: .linearizableRead)
+        }
+        #expect(admittedCount == 16)
+        #expect(try admission.admit(call(20), method, byteCount: 0, access: .serializableRead))
     }
 
-    @Test(arguments: [false, true]) func smallRangesThatWaitInTheNodeLeaveRoomForOthers(isSerializable: Bool) throws {
+    @Test(arguments: [Admission.Access.linearizableRead, .serializableRead])
+    func smallRangesThatWaitInTheNodeLeaveRoomForOthers(access: Admission.Access) throws {
         for index in UInt32(0)...4 {
-            _ = try admission.admit(call(index), .range, byteCount: 100_000, isSerializable: isSerializable)
+            _ = try admission.admit(call(index), .range, byteCount: 100_000, access: access)
         }
         #expect(admission.next() == nil)
         let cost = admission.runningCost
@@ -118,13 +124,15 @@ extension Admission {
     }
 
     @Test(arguments: [0, 1 << 30]) func readOnlyTransactionsDelayNoOtherKind(byteCount: Int) throws {
-        func admit(_ index: UInt32, _ method: EtcdMethod, byteCount: Int, isReadOnlyTxn: Bool = false) throws -> Bool {
-            try admission.admit(call(index), method, byteCount: byteCount, isReadOnlyTxn: isReadOnlyTxn)
+        func admit(_ index: UInt32, _ method: EtcdMethod, byteCount: Int, access: Admission.Access? = nil) throws
+            -> Bool
+        {
+            try admission.admit(call(index), method, byteCount: byteCount, access: access)
         }
-        #expect(try (40..<57).count { try admit($0, .txn, byteCount: byteCount, isReadOnlyTxn: true) } < 17)
+        #expect(try (40..<57).count { try admit($0, .txn, byteCount: byteCount, access: .linearizableRead) } < 17)
         #expect(try admit(0, .txn, byteCount: 0) && admit(1, .range, byteCount: 0))
         #expect(try admit(2, .range, byteCount: 1 << 30))
-        #expect(try admit(3, .txn, byteCount: (1 << 30) - byteCount, isReadOnlyTxn: true))
+        #expect(try admit(3, .txn, byteCount: (1 << 30) - byteCount, access: .linearizableRead))
     }
 
     @Test(arguments: [RequestToken.Requester.lock, .monitoring, .peer, .member])

@@ -25,25 +25,41 @@ package final class Admission {
         let deadline: UInt64
     }
 
+    /// How a request reaches the store. Requests with a password are writes.
+    enum Access {
+        case write, linearizableRead, serializableRead
+
+        init(_ range: RangeRequest) { self = range.serializable ? .serializableRead : .linearizableRead }
+
+        init(_ txn: TxnRequest) {
+            if RequestChecks.isReadOnly(txn) {
+                self = RequestChecks.isSerializable(txn) ? .serializableRead : .linearizableRead
+            } else {
+                self = .write
+            }
+        }
+    }
+
     /// The kinds of requests. The raw value is the index of their lane.
     private enum Kind: Int, CaseIterable {
         case read, write, list, largeWrite, password
-        /// Without a quorum, linearizable reads fill their lane until they time out, also those of strangers.
-        case serializableRead
+        /// Without a quorum, linearizable reads fill their lanes until they time out, also those of strangers.
+        case serializableRead, serializableTxn
         /// Read-only transactions can take seconds each, and wait for each other after their admission
         /// (`ReadOnlyTxns`).
         case readOnlyTxn, largeReadOnlyTxn
 
         /// - Parameter byteCount: Estimated number of bytes that the request reads.
-        init(_ method: EtcdMethod, byteCount: Int, isReadOnlyTxn: Bool, isSerializable: Bool) {
+        init(_ method: EtcdMethod, _ access: Access, byteCount: Int) {
             let isLarge = byteCount >= Admission.largeByteCount
             self =
-                switch method {
-                case .authenticate, .userAdd, .userChangePassword: .password
-                case .txn where isReadOnlyTxn: isLarge ? .largeReadOnlyTxn : .readOnlyTxn
-                case .range where isSerializable && !isLarge: .serializableRead
-                case .range: isLarge ? .list : .read
-                default: isLarge ? .largeWrite : .write
+                switch (method, access) {
+                case (.authenticate, _), (.userAdd, _), (.userChangePassword, _): .password
+                case (.txn, .linearizableRead): isLarge ? .largeReadOnlyTxn : .readOnlyTxn
+                case (.txn, .serializableRead): isLarge ? .largeReadOnlyTxn : .serializableTxn
+                case (_, .linearizableRead): isLarge ? .list : .read
+                case (_, .serializableRead): isLarge ? .list : .serializableRead
+                case (_, .write): isLarge ? .largeWrite : .write
                 }
         }
 
@@ -52,7 +68,7 @@ package final class Admission {
         /// The member's capacity is divided by these numbers for the running and the waiting requests of this kind.
         var divisors: (running: Int, waiting: Int) {
             switch self {
-            case .read, .serializableRead, .write, .largeWrite, .readOnlyTxn, .largeReadOnlyTxn:
+            case .read, .serializableRead, .write, .largeWrite, .readOnlyTxn, .serializableTxn, .largeReadOnlyTxn:
                 (running: 4, waiting: 4)
             case .list: (running: 1, waiting: 4)
             // A password takes thousands of times as long as a small request. By default, 16 run and 4,000 can wait.
@@ -157,14 +173,13 @@ package final class Admission {
     ///   - displace: Receives the waiting calls that lose their place to this request.
     /// - Throws: `overloaded`.
     func admit(
-        _ call: CallID, _ method: EtcdMethod, _ message: RawSpan, byteCount: Int, isReadOnlyTxn: Bool = false,
-        isSerializable: Bool = false, now: UInt64, client: () -> String, displace: (CallID) -> Void
+        _ call: CallID, _ method: EtcdMethod, _ message: RawSpan, access: Access, byteCount: Int, now: UInt64,
+        client: () -> String, displace: (CallID) -> Void
     ) throws(EtcdError) -> Bool {
         // A request that `next` has returned is dispatched a second time.
         if isRunning(call) { return true }
         let cost = Limits.callByteCount + message.byteCount + byteCount
-        let lane = Kind(method, byteCount: byteCount, isReadOnlyTxn: isReadOnlyTxn, isSerializable: isSerializable)
-            .rawValue
+        let lane = Kind(method, access, byteCount: byteCount).rawValue
         if hasRoom(in: lane), waitingCount == 0 || lanes[lane].queue.isEmpty {
             start(call, in: lane, cost: cost, messageByteCount: message.byteCount)
             return true
@@ -343,14 +358,14 @@ extension EtcdServices {
     /// Returns true if a KV request or a request with a password may be executed now. Otherwise it is dispatched again
     /// when it is admitted.
     func admit(
-        _ method: EtcdMethod, _ message: RawSpan, reading byteCount: Int = 0, isReadOnlyTxn: Bool = false,
-        isSerializable: Bool = false, _ token: RequestToken
+        _ method: EtcdMethod, _ message: RawSpan, access: Admission.Access = .write, reading byteCount: Int = 0,
+        _ token: RequestToken
     ) throws(EtcdError) -> Bool {
         assertAlways(method.needsAdmission, "only one limit counts a request")
         let call = CallID(token)
         return try admission.admit(
-            call, method, message, byteCount: byteCount, isReadOnlyTxn: isReadOnlyTxn, isSerializable: isSerializable,
-            now: node.now, client: { identity(of: call) }, displace: { fail($0, .overloaded) })
+            call, method, message, access: access, byteCount: byteCount, now: node.now, client: { identity(of: call) },
+            displace: { fail($0, .overloaded) })
     }
 
     func executeWaitingRequests() {

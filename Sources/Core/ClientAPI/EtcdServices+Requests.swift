@@ -92,9 +92,7 @@ extension EtcdServices {
         try RequestChecks.check(request)
         let sender = sender(token)
         let byteCount = estimatedByteCount(of: request, from: sender)
-        guard try admit(.range, message, reading: byteCount, isSerializable: request.serializable, token) else {
-            return
-        }
+        guard try admit(.range, message, access: Admission.Access(request), reading: byteCount, token) else { return }
         node.reads.range(request, from: sender, token)
     }
 
@@ -123,11 +121,10 @@ extension EtcdServices {
         let sender = sender(token)
         // An operation can take fifty times as much memory as on the wire.
         let byteCount = request.structureByteCount + estimatedByteCount(of: request, from: sender)
-        let isReadOnly = RequestChecks.isReadOnly(request)
-        guard try admit(.txn, message, reading: byteCount, isReadOnlyTxn: isReadOnly, token) else { return }
-        if isReadOnly {
-            node.reads.readOnlyTxn(
-                request, isSerializable: RequestChecks.isSerializable(request), from: sender, token)
+        let access = Admission.Access(request)
+        guard try admit(.txn, message, access: access, reading: byteCount, token) else { return }
+        if access != .write {
+            node.reads.readOnlyTxn(request, isSerializable: access == .serializableRead, from: sender, token)
         } else {
             node.clientProposals.propose(.txn(request), as: Proposal(.txn, request), from: sender, token)
         }
