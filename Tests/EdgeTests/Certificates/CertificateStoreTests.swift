@@ -171,25 +171,61 @@ import X509
         try writeRevocations(in: folder, byteCount: 100)
         let failures = Failures()
         let store = try CertificateStore(folder.files) { failures.append($0) }
-        for (byteCount, isAccepted) in [(17 << 20, true), (65 << 20, false), (100, true)] {
+        for (byteCount, isAccepted) in [(17 << 20, true), (100, true), (65 << 20, false), (100, true)] {
             try writeRevocations(in: folder, byteCount: byteCount)
             #expect((rejection(store.current().certificates) == nil) == isAccepted)
         }
         #expect(failures.all == ["\(folder.files.revocations) is longer than 64 MiB; all certificates are rejected"])
     }
 
+    /// Only the first write to a mapped page changes the status of its file, like the beginning of a long write.
+    @Test(arguments: [false, true], [0, 1, 59])
+    func aListThatIsCompletedWithoutANewStatusApplies(isAtStart: Bool, seconds: UInt64) throws {
+        let (folder, clock) = (try Folder(authorities: TestPEM.certificateA), SimulatedClock())
+        folder.files.revocations = folder.path + "/revocations"
+        let running = isAtStart ? nil : try CertificateStore(folder.files, clock: clock) { _ in }
+        clock.advance(nanoseconds: 100_000_000_000)
+        _ = running?.current()
+        try writeRevocations(in: folder, byteCount: 100)
+        let descriptor = open(folder.files.revocations, O_RDWR)
+        defer { close(descriptor) }
+        let page: UnsafeMutableRawPointer = mmap(nil, 100, PROT_WRITE, MAP_SHARED, descriptor, 0)
+        defer { munmap(page, 100) }
+        page.storeBytes(of: 0, as: UInt8.self)
+        let store = try running ?? CertificateStore(folder.files, clock: clock) { _ in }
+        _ = store.current()
+        clock.advance(nanoseconds: seconds * 1_000_000_000)
+        #expect(rejection(store.current().certificates) != nil)
+        page.storeBytes(of: 0x30, as: UInt8.self)
+        clock.advance(nanoseconds: seconds * 1_000_000_000 + 1)
+        #expect(rejection(store.current().certificates) == nil)
+        withExtendedLifetime(folder) {}
+    }
+
     /// A long list takes seconds, during which no connection is accepted.
-    @Test(arguments: [false, true]) func anUnchangedRevocationListIsNotReadAgain(isTruncated: Bool) throws {
+    @Test func theSameRevocationListIsParsedOnce() throws {
         let folder = try Folder(authorities: TestPEM.certificateA)
         try writeRevocations(in: folder, byteCount: 100)
-        let store = try CertificateStore(folder.files) { _ in }
+        var certificates = try folder.certificates()
+        try writeRevocations(in: folder, byteCount: 10)
+        let failures = (0..<2).map { _ in certificates.reload(folder.files, includesRevocations: true) }
+        #expect(failures == [[.malformedRevocations(path: folder.files.revocations)], []])
+    }
+
+    @Test(arguments: [false, true]) func retriesOfAKeyDoNotReadTheRevocationList(isTruncated: Bool) throws {
+        let (folder, clock) = (try Folder(authorities: TestPEM.certificateA), SimulatedClock())
+        try writeRevocations(in: folder, byteCount: 100)
+        let store = try CertificateStore(folder.files, clock: clock) { _ in }
         if isTruncated { try writeRevocations(in: folder, byteCount: 10) }
-        _ = store.current()
+        try folder.replace(folder.files.key, TestPEM.keyB)
+        for _ in 0..<2 {
+            _ = store.current()
+            clock.advance(nanoseconds: 100_000_000_000)
+        }
         let accesses = inotify_init1(Int32(IN_NONBLOCK | IN_CLOEXEC))
         defer { close(accesses) }
         try #require(inotify_add_watch(accesses, folder.files.revocations, UInt32(IN_ACCESS)) >= 0)
         var events = Bytes(repeating: 0, count: 1024)
-        try folder.replace(folder.files.key, TestPEM.keyB)
         #expect(rejection(store.current().certificates) == nil && read(accesses, &events, 1024) == -1)
         try writeRevocations(in: folder, byteCount: 101)
         #expect(rejection(store.current().certificates) == nil && read(accesses, &events, 1024) > 0)

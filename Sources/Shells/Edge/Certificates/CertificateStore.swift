@@ -1,3 +1,4 @@
+package import Environment
 internal import Glibc
 internal import Platform
 internal import Primitives
@@ -9,6 +10,9 @@ internal import X509
 /// etcd reads the certificate and the key for each handshake, but the authorities only at the start. Here, the files
 /// are read again if their status has changed. If a new file is invalid or does not match, its previous contents remain
 /// in use.
+///
+/// A write changes the status before the contents, and two writes can have the same timestamp. Files that have changed
+/// recently are therefore read again, with pauses that double.
 package final class CertificateStore: Sendable {
     /// Certificates with a number that changes whenever they do.
     package struct Version: Sendable {
@@ -23,13 +27,19 @@ package final class CertificateStore: Sendable {
         /// clock.
         var failures: [CertificateError] = []
         var retryTime = UInt64.max
+        /// Times on the monotonic clock at which this status was first seen, and at which all files are read again.
+        var changeTime: UInt64
+        var confirmationTime: UInt64
     }
 
     /// Pause in nanoseconds before unusable files are read again. The cause can be transient, such as a lack of
     /// descriptors.
     private static let retryNanoseconds: UInt64 = 1_000_000_000
+    /// Time in nanoseconds after a change of the status, from which on the contents are assumed to be final.
+    private static let settlingNanoseconds: UInt64 = 60_000_000_000
 
     package let files: CertificateFiles
+    private let clock: any Clock
     private let state: Mutex<State>
     /// Receives the reason why changed files cannot be used.
     package let reportFailure: @Sendable (_ reason: String) -> Void
@@ -38,14 +48,18 @@ package final class CertificateStore: Sendable {
 
     /// Reads the files.
     package init(
-        _ files: CertificateFiles, reportFailure: @escaping @Sendable (_ reason: String) -> Void,
+        _ files: CertificateFiles, clock: any Clock = RealClock(),
+        reportFailure: @escaping @Sendable (_ reason: String) -> Void,
         reportRejection: @escaping @Sendable (_ address: String?, _ reason: String) -> Void = { _, _ in }
     ) throws(CertificateError) {
         self.files = files
+        self.clock = clock
         self.reportFailure = reportFailure
         self.reportRejection = reportRejection
         let status = Self.status(files)
-        state = Mutex(State(version: Version(number: 0, certificates: try Certificates(files)), status: status))
+        let now = clock.monotonicNanoseconds()
+        let version = Version(number: 0, certificates: try Certificates(files))
+        state = Mutex(State(version: version, status: status, changeTime: now, confirmationTime: now))
     }
 
     /// Whether clients must present a certificate. This does not change.
@@ -56,18 +70,22 @@ package final class CertificateStore: Sendable {
         let (version, failures) = state.withLock { state -> (Version, [CertificateError]) in
             // The status is taken first, so that a change during the reading is noticed the next time.
             let status = Self.status(files)
-            let previousStatus = exchange(&state.status, with: status)
-            let isChanged = previousStatus != status
-            guard isChanged || RealClock().monotonicNanoseconds() >= state.retryTime else { return (state.version, []) }
+            let isChanged = exchange(&state.status, with: status) != status
+            let now = clock.monotonicNanoseconds()
+            if isChanged { state.changeTime = now }
+            let readsAll = isChanged || now > state.confirmationTime
+            guard readsAll || now >= state.retryTime else { return (state.version, []) }
+            if readsAll {
+                let age = now - state.changeTime
+                state.confirmationTime = age < Self.settlingNanoseconds ? now + age : .max
+            }
             var certificates = state.version.certificates
-            let hasNewRevocations =
-                previousStatus.last != status.last
-                || state.failures.contains { if case .unreadableRevocations = $0 { true } else { false } }
-            let failures = certificates.reload(files, hasNewRevocations: hasNewRevocations)
+            let wasUnreadable = state.failures.contains { if case .unreadableRevocations = $0 { true } else { false } }
+            let failures = certificates.reload(files, includesRevocations: readsAll || wasUnreadable)
             if certificates != state.version.certificates {
                 state.version = Version(number: state.version.number + 1, certificates: certificates)
             }
-            state.retryTime = failures.isEmpty ? .max : RealClock().monotonicNanoseconds() + Self.retryNanoseconds
+            state.retryTime = failures.isEmpty ? .max : clock.monotonicNanoseconds() + Self.retryNanoseconds
             let previous = exchange(&state.failures, with: failures)
             return (state.version, failures.filter { isChanged || !previous.contains($0) })
         }
@@ -75,7 +93,6 @@ package final class CertificateStore: Sendable {
         return version
     }
 
-    /// Returns the status of each file. That of the revocations is the last.
     private static func status(_ files: CertificateFiles) -> [FileStatus?] {
         [files.certificate, files.key, files.clientCertificate, files.clientKey, files.authorities, files.revocations]
             .map { FileStatus($0) }

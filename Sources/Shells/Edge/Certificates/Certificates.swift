@@ -51,6 +51,8 @@ package struct Certificates: Equatable, Sendable {
     package private(set) var client: Identity?
     /// The rules for the certificates of the other side.
     package private(set) var policy: CertificatePolicy
+    /// The SHA-256 of the revocation list's file that need not be parsed again. A long one takes seconds.
+    private var parsedDigest: Bytes?
 
     /// The validity of the identity that expires first; nil if there is none.
     package var validity: CertificateValidity? {
@@ -69,7 +71,7 @@ package struct Certificates: Equatable, Sendable {
         policy = CertificatePolicy(clientAuthorities: nil, serverAuthorities: nil)
         trust(try Self.authorities(files.authorities, acceptsTruncation: true), files)
         do {
-            policy.revocations = try Self.revocations(files.revocations)
+            try readRevocations(files.revocations)
         } catch {
             // As in etcd, an unusable list does not prevent the start.
             policy.revocations = .unusable(reason: "\(error)")
@@ -86,8 +88,8 @@ package struct Certificates: Equatable, Sendable {
     /// revocation. Changes that would lock out clients by accident are not used. They usually result from a file that
     /// is being rewritten in place.
     ///
-    /// - Parameter hasNewRevocations: False to skip the list. A long one takes seconds to parse.
-    mutating func reload(_ files: CertificateFiles, hasNewRevocations: Bool) -> [CertificateError] {
+    /// - Parameter includesRevocations: False to skip the list, which can be long.
+    mutating func reload(_ files: CertificateFiles, includesRevocations: Bool) -> [CertificateError] {
         var failures: [CertificateError] = []
         do {
             (server, client) = try Self.identities(files)
@@ -103,9 +105,9 @@ package struct Certificates: Equatable, Sendable {
         } catch {
             failures.append(error)
         }
-        guard hasNewRevocations else { return failures }
+        guard includesRevocations else { return failures }
         do {
-            policy.revocations = try Self.revocations(files.revocations)
+            try readRevocations(files.revocations)
         } catch {
             failures.append(error)
             // A list that has become too long will stay so, and the previous one lacks revocations.
@@ -147,16 +149,22 @@ package struct Certificates: Equatable, Sendable {
         }
     }
 
-    private static func revocations(_ path: String) throws(CertificateError) -> CertificatePolicy.Revocations {
-        if path.isEmpty { return .list(RevocationList()) }
+    /// Replaces the revocations if the contents of their file have changed. A malformed file causes only one error.
+    private mutating func readRevocations(_ path: String) throws(CertificateError) {
+        if path.isEmpty { return }
         let file: Bytes
         do throws(DiskError) {
-            file = try TextFile.readBytes(path, maxByteCount: maxRevocationByteCount)
+            file = try TextFile.readBytes(path, maxByteCount: Self.maxRevocationByteCount)
         } catch {
-            throw error.kind == .other(EFBIG) ? .longRevocations(path: path) : .unreadableRevocations("\(error)")
+            guard error.kind == .other(EFBIG) else { throw .unreadableRevocations("\(error)") }
+            // The previous list is discarded, and its file may return.
+            parsedDigest = nil
+            throw .longRevocations(path: path)
         }
+        let digest = SHA256.digest(file)
+        guard exchange(&parsedDigest, with: digest) != digest else { return }
         guard let list = RevocationList(file: file) else { throw .malformedRevocations(path: path) }
-        return .list(list)
+        policy.revocations = .list(list)
     }
 
     private static func read(_ path: String) throws(CertificateError) -> Bytes {
