@@ -3,6 +3,7 @@
 etcd 3.6.14 checks a certificate only during the handshake."""
 import contextlib
 import resource
+import shutil
 import socket
 import ssl
 import time
@@ -106,6 +107,25 @@ def test_established_connections(change: str, tmp_path: Path) -> None:
             check(f"{change}: {name} is closed within {CLOSING_SECONDS} s", connection.is_closed_within(max(0.1, deadline - time.monotonic())), "it is open")
         for name, connection in remaining.items():
             check(f"{change}: {name} of another client continues", connection.works(), server.log_tail())
+
+
+def test_revocation_while_the_list_keeps_changing(tmp_path: Path) -> None:
+    certificates, revocations = Certificates(str(tmp_path)), str(tmp_path / "current.crl")
+    authority = certificates.authority
+    pair = authority.issue("excluded")
+    replace(authority.revoke(), revocations)
+    lists = [shutil.copy(authority.revoke("excluded"), tmp_path / "first.crl")]
+    # With this period, the server's checks of each second see different lists.
+    for name in "abcdef":
+        authority.issue(name)
+        lists.append(shutil.copy(authority.revoke(name), tmp_path / f"{name}.crl"))
+    flags = ["--client-cert-auth", "--trusted-ca-file", authority.certificate, "--client-crl-file", revocations]
+    with SecureServer(certificates, flags, pair) as server, contextlib.closing(Watch(server.endpoint, certificates.context("h2", pair=pair))) as watch:
+        for step in range(4 * CLOSING_SECONDS):
+            replace(str(lists[step % len(lists)]), revocations)
+            if is_closed := watch.is_closed_within(0.25):
+                break
+        check("the connection is closed while the changes continue", is_closed, server.log_tail())
 
 
 def test_revocation_during_a_transient_failure(tmp_path: Path) -> None:

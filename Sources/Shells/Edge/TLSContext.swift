@@ -21,6 +21,13 @@ package final class TLSContext: Sendable {
         var version: UInt64
         /// Distinguishes connections with the same descriptor.
         let number: UInt64
+
+        /// Returns whether a policy accepts the certificates now, or at the time of the handshake.
+        func isAccepted(by policy: CertificatePolicy, now: Int64) -> Bool {
+            [now, time].contains {
+                (try? policy.verify(credentials.chain, of: credentials.party, unixSeconds: $0).get()) != nil
+            }
+        }
     }
 
     private struct State {
@@ -96,18 +103,18 @@ package final class TLSContext: Sendable {
 
     /// Ends the connections that changed authorities or revocation lists no longer permit, until the poller closes.
     ///
-    /// The files must be the same in two consecutive checks, because a file that is being written can lack an
+    /// The files of two consecutive checks must reject a connection, because a file that is being written can lack an
     /// authority.
-    func watchFiles(on poller: Poller, previousVersion: UInt64? = nil) {
+    func watchFiles(on poller: Poller, previous: CertificateStore.Version? = nil) {
         poller.schedule(at: Poller.time() + Self.checkNanoseconds) { [self] isDue in
             guard isDue else { return }
-            let version = state.withLock(\.connections.isEmpty) ? nil : current().version
-            if let version, version.number == previousVersion { endRejectedConnections(version) }
-            watchFiles(on: poller, previousVersion: version?.number)
+            let latest = state.withLock(\.connections.isEmpty) ? nil : current().version
+            if let previous, let latest { endConnections(rejectedBy: previous, and: latest) }
+            watchFiles(on: poller, previous: latest)
         }
     }
 
-    private func endRejectedConnections(_ version: CertificateStore.Version) {
+    private func endConnections(rejectedBy version: CertificateStore.Version, and latest: CertificateStore.Version) {
         let outdated = state.withLock { state -> [Int32: Verified] in
             guard exchange(&state.checkedVersion, with: version.number) != version.number else { return [:] }
             return state.connections.filter { $0.value.version < version.number }
@@ -122,6 +129,9 @@ package final class TLSContext: Sendable {
             }
             // As in etcd, a connection can outlast its certificate.
             if case .success = policy.verify(chain, of: party, unixSeconds: connection.time) { continue }
+            if latest.number != version.number, connection.isAccepted(by: latest.certificates.policy, now: now) {
+                continue
+            }
             let origin = state.withLock { state -> ConnectionOrigin? in
                 guard state.connections[descriptor]?.number == connection.number else { return nil }
                 // The owner of the connection finds its end.
