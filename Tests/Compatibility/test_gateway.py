@@ -2,6 +2,7 @@
 import contextlib
 import re
 import select
+import socket
 import subprocess
 import tempfile
 import time
@@ -74,6 +75,15 @@ def test_discovery_with_tls():
             ready, rejected = gateway.wait("ready to proxy client requests"), gateway.wait("failed to validate discovered endpoints")
             check("an endpoint with a certificate for the domain is used", ready["endpoints"] == [f"m{ports[0]}.{DOMAIN}:{ports[0]}"], ready)
             check("an endpoint of another authority is rejected", f"m{ports[1]}" in rejected["error"] and "unknown authority" in rejected["error"], rejected)
+
+
+def test_keepalive():
+    """Probes both sides of an idle connection after 15 s, like etcd. The system's default is two hours."""
+    with socket.create_server(("127.0.0.1", 0)) as member, Gateway(f"--endpoints=127.0.0.1:{member.getsockname()[1]}") as gateway:
+        member.settimeout(10)
+        with socket.create_connection(("127.0.0.1", gateway.port)), member.accept()[0]:
+            sockets = run("ss", "-tno", f"sport = :{gateway.port} or dport = :{member.getsockname()[1]}")[1]
+        check("both connections are probed within seconds", len(re.findall(r"keepalive,[\d.]+(?:sec|ms)", sockets)) == 2, sockets)
 
 
 def test_watches():

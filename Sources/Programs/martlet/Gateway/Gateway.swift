@@ -1,3 +1,4 @@
+internal import Glibc
 internal import NIOCore
 internal import NIOPosix
 internal import Platform
@@ -15,6 +16,9 @@ package final class Gateway: Sendable {
     }
 
     private struct NoReachableEndpoint: Error {}
+
+    /// Idle time in seconds before the system probes a connection, and between two probes (Go 1.26 `net/dial.go`).
+    private static let keepaliveSeconds: SocketOptionValue = 15
 
     /// Its threads never stop, because an accepted connection passes between them.
     private let group = MultiThreadedEventLoopGroup.singleton
@@ -45,6 +49,8 @@ package final class Gateway: Sendable {
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelOption(.autoRead, value: false)
             .childChannelOption(.socketOption(.so_keepalive), value: 1)
+            .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPIDLE)), value: Self.keepaliveSeconds)
+            .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPINTVL)), value: Self.keepaliveSeconds)
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelInitializer { [self] client in connect(client) }
         // As in Go, 0.0.0.0 includes IPv6, unless the system has none.
@@ -107,6 +113,8 @@ package final class Gateway: Sendable {
             .resolvingIndependently(on: loop)
             .channelOption(.autoRead, value: false)
             .channelOption(.socketOption(.so_keepalive), value: 1)
+            .channelOption(.tcpOption(.init(rawValue: TCP_KEEPIDLE)), value: Self.keepaliveSeconds)
+            .channelOption(.tcpOption(.init(rawValue: TCP_KEEPINTVL)), value: Self.keepaliveSeconds)
             .channelOption(.tcpOption(.tcp_nodelay), value: 1)
             .connect(host: endpoint.host, port: Int(endpoint.port))
     }
