@@ -241,6 +241,8 @@
     case shutdownKeepsLeadership
     /// Watches stay open during a shutdown, so their clients do not move to another member.
     case shutdownKeepsStreams
+    /// A removed member keeps calls open that it can no longer complete.
+    case removalKeepsCalls
     /// A member ends before its applied entries are committed to the backend.
     case shutdownSkipsCommit
     /// A member waits for its last commit without a deadline.

@@ -86,6 +86,8 @@ extension EtcdError {
     package static let leaderChanged = EtcdError(.unavailable, "etcdserver: leader changed")
     package static let notCapable = EtcdError(.failedPrecondition, "etcdserver: not capable")
     package static let stopped = EtcdError(.unavailable, "etcdserver: server stopped")
+    /// The client disconnected or cancelled the call before its response. The request may have been executed.
+    package static let callCanceled = EtcdError(.canceled, "context canceled")
     package static let timeout = EtcdError(.unavailable, "etcdserver: request timed out")
     package static let timeoutDueToLeaderFail = EtcdError(
         .unavailable, "etcdserver: request timed out, possibly due to previous leader failure")

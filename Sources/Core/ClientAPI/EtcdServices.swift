@@ -341,6 +341,11 @@ package final class EtcdServices: CallHandler {
         executeLockEffects()
     }
 
+    /// Ends all calls, because the node responds no more. Other members can still apply a write that it has proposed.
+    package func endCalls() {
+        for call in transports.openCalls where method(of: call) != nil { fail(call, .stopped) }
+    }
+
     /// Releases the cost of a range that waits for other ranges.
     package func rangeWaits(_ token: RequestToken) {
         if token.requester == .call { admission.releaseEstimate(of: CallID(token)) }
@@ -492,9 +497,4 @@ package final class EtcdServices: CallHandler {
         default: return nil
         }
     }
-}
-
-extension EtcdError {
-    /// The client disconnected or cancelled the call before its response. The request may have been executed.
-    fileprivate static let callCanceled = EtcdError(.canceled, "context canceled")
 }

@@ -124,6 +124,7 @@ package final class Replica {
         repeat {
             if shutdown.endsStreams { services.endStreams() }
             for effect in node.takeEffects() { execute(effect, in: environment) }
+            if shutdown.endsCalls { services.endCalls() }
         } while node.responses.isDiscarding || shutdown.advance(in: environment)
     }
 

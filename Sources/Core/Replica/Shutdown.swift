@@ -44,6 +44,11 @@ final class Shutdown {
         }
     }
 
+    /// True if all calls must end. A removed member still sends the responses that it has, but creates no others.
+    var endsCalls: Bool {
+        if case .removed = error { !Canary.removalKeepsCalls.isChosen } else { false }
+    }
+
     /// Time at which `advance` has work if no event arrives before, in nanoseconds of the monotonic clock.
     var nextDeadline: UInt64 {
         switch phase {

@@ -28,6 +28,7 @@ package struct CanaryHunt: Sendable {
     private static let manySnapshots = "catch-up-entries=1,snapshot-entries=5"
     private static let damagedSnapshots = "\(manySnapshots),members=3,disks.damaged-snapshots=50,requests=2000"
     private static let frequentFaults = "members=3,faults.change-members=0,fault-interval-nanoseconds=1000000000"
+    private static let changingMembers = "members=3,faults.change-members=100,faults.crash=60"
     /// Clients that rarely write. An isolated leader blocks each client that writes, so enough clients remain that
     /// read.
     private static let manyReaders =
@@ -82,7 +83,7 @@ package struct CanaryHunt: Sendable {
             case .indexOutsideTransaction, .readPagesReused, .compactionForgotten, .snapshotLacksApplied:
                 Self(.member, 20)
             case .pausedEntriesSkipped, .logExceedsLimit, .pausedFollowersGrow: Self(.cluster, 10, Self.littleMemory)
-            case .configurationNotStored: Self(.cluster, 20, "members=3,faults.change-members=100,faults.crash=60")
+            case .configurationNotStored, .removalKeepsCalls: Self(.cluster, 20, Self.changingMembers)
             case .learnerLimitsDiffer: Self(.cluster, 40, "learners=3,change-bias=1,faults.change-members=200")
             case .removalConfirmedEarly: Self(.cluster, 20, "members=1,change-bias=2,faults.change-members=100")
             case .metaBeforePages: Self(.member, 40, "events-between-crashes=30,crashes=20")

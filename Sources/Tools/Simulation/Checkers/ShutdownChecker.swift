@@ -8,7 +8,7 @@ internal import Store
 /// 1. It ends within the request timeout and two periods of five seconds, whatever peers, clients and jobs do.
 /// 2. A leader that is connected to another voter serves its clients until it has lost the leadership, or for the
 ///    request timeout.
-/// 3. No stream stays open once new calls are rejected.
+/// 3. No stream stays open once new calls are rejected, and no call once the node has stopped.
 /// 4. Unless the last commit times out, the backend contains all entries that were applied when the last call ended.
 struct ShutdownChecker {
     private static let periodNanoseconds: UInt64 = 5_000_000_000
@@ -43,8 +43,9 @@ struct ShutdownChecker {
         violation = "rejects its clients before it has transferred the leadership"
     }
 
-    mutating func stepped(hasStreams: Bool) {
-        if hasStreams { violation = "keeps a stream open" }
+    mutating func stepped(_ node: Node, _ transport: SimulatedTransport) {
+        if transport.hasEndlessStreams { violation = "keeps a stream open" }
+        if node.isStopped, !transport.openCalls.isEmpty { violation = "keeps a call open after its removal" }
     }
 
     /// Records that no call is left. Returns false if this was already known.

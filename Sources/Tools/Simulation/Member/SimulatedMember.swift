@@ -340,7 +340,7 @@ final class SimulatedMember {
 
     func takeEffects() {
         repeat { takeNodeEffects() } while deliverCalls() || releases.deliver(to: replica) || reportDrained()
-        if isRunning, transport.isDraining { shutdown.stepped(hasStreams: transport.hasEndlessStreams) }
+        if isRunning, transport.isDraining { shutdown.stepped(node, transport) }
     }
 
     /// Notifies the core once the last call has ended during a shutdown. Returns false if there was nothing to report.
