@@ -9,6 +9,7 @@ import pytest
 
 from support.certificates import Authority, credentials
 from support.checks import check
+from support.http2 import SETTINGS, frame
 from support.names import name_server, without_system_authorities
 from support.servers import ETCD, SERVER, Client, Server, free_port, wait_until
 
@@ -144,6 +145,23 @@ def test_discovery_service():
         known = member("m6", "secret", "--discovery-user", "root", "--discovery-password", "pw").start()
         check("discovery can use a user and password", names(known) == ["m6"], names(known))
         known.stop()
+
+
+def test_a_silent_connection_to_the_discovery_service_is_replaced():
+    with contextlib.ExitStack() as stack:
+        registry = stack.enter_context(contextlib.closing(Server(binary=ETCD)))
+        member = stack.enter_context(contextlib.closing(DiscoveredMember(
+            "m1", f"http://127.0.0.1:{free_port()}",
+            ["--discovery-endpoints", registry.endpoint, "--discovery-token", "t", "--discovery-dial-timeout", "1s", "--discovery-request-timeout", "1s"])))
+        with registry.start().client() as client:
+            client.call("KV/Put", key=b"/_etcd/registry/t/_config/size", value=b"1")
+        registry.stop()
+        with socket.create_server(("127.0.0.1", int(registry.endpoint.split(":")[1]))) as listener:
+            listener.settimeout(30)
+            member.launch()
+            stack.enter_context(listener.accept()[0]).sendall(frame(SETTINGS, 0, 0, b""))
+        registry.start()
+        check("the member finds its cluster", wait_until(lambda: "found all needed peers" in member.log_tail(20000), 40), member.log_tail())
 
 
 def test_discovery_with_tls():

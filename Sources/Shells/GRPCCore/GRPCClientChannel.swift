@@ -62,6 +62,11 @@ package final class GRPCClientChannel {
         assertAlways(isClosed, "a channel must be closed")
     }
 
+    /// True if the channel has completed the handshakes of a connection, and has not seen its end.
+    package var isConnected: Bool {
+        unsafe !isClosed && grpc_channel_check_connectivity_state(channel, 0) == GRPC_CHANNEL_READY
+    }
+
     /// Cancels all calls and frees all resources. Repeated calls have no effect.
     package func close() {
         if isClosed { return }

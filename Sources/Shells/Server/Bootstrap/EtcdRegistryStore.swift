@@ -6,7 +6,10 @@ internal import Primitives
 /// A registry in another etcd cluster.
 final class EtcdRegistryStore {
     private let settings: RegistrySettings
-    private var clients: [EtcdClient]
+    private let certificates: Certificates?
+    private let addresses: [ListenAddress]
+    /// One for each address.
+    private var clients: [EtcdClient] = []
     /// Index of the client to try first: the last one that succeeded.
     private var current = 0
 
@@ -21,14 +24,18 @@ final class EtcdRegistryStore {
             throw BootstrapError("\(error)")
         }
         self.settings = settings
+        self.certificates = certificates
         // For etcd's client, a malformed endpoint is merely unreachable.
         var addresses = settings.endpoints.compactMap { try? Self.address($0) }
         if addresses.isEmpty, let endpoint = settings.endpoints.first { addresses = [try Self.address(endpoint)] }
-        clients = addresses.map { address in
-            let client = EtcdClient(address, certificates: certificates)
-            client.timeoutNanoseconds = settings.requestTimeoutNanoseconds
-            return client
-        }
+        self.addresses = addresses
+        clients = addresses.map(makeClient)
+    }
+
+    private func makeClient(_ address: ListenAddress) -> EtcdClient {
+        let client = EtcdClient(address, certificates: certificates)
+        client.timeoutNanoseconds = settings.requestTimeoutNanoseconds
+        return client
     }
 
     /// Closes all connections. Must be called.
@@ -88,6 +95,11 @@ final class EtcdRegistryStore {
                 failure = error
                 // The token may have expired. The next request authenticates again.
                 client.channel.metadata = []
+                // The core would keep a silent connection forever. A slow lookup or handshake may continue.
+                if error.code == .deadlineExceeded, client.channel.isConnected {
+                    client.close()
+                    clients[current] = makeClient(addresses[current])
+                }
                 current = (current + 1) % clients.count
             }
         }
