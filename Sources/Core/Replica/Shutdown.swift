@@ -44,7 +44,7 @@ final class Shutdown {
         }
     }
 
-    /// True if all calls must end. A removed member still sends the responses that it has, but creates no others.
+    /// True if all calls must end. A removed member sends only the responses that its transport already has.
     var endsCalls: Bool {
         if case .removed = error { !Canary.removalKeepsCalls.isChosen } else { false }
     }
