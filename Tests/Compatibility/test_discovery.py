@@ -133,7 +133,8 @@ def test_discovery_service():
         port = registry.endpoint.split(":")[1]
         for number, (token, flags) in enumerate([("{}", ["--discovery-user=u", "--discovery-password=p"]), ("./x/../{}", []),
                                                  ("{}", [f"--discovery-endpoints=:{port}"]), ("{}", [f"--discovery-endpoints=HTTP://{registry.endpoint}/x"]),
-                                                 ("{}", [f"--discovery-endpoints=http://user:p@ss@{registry.endpoint}/a@b"])]):
+                                                 ("{}", [f"--discovery-endpoints=http://user:p@ss@{registry.endpoint}/a@b"]),
+                                                 ("{}", [f"--discovery-endpoints=http://{registry.endpoint}?x"])]):
             size(f"odd{number}", b"1")
             odd = member("m7", token.format(f"odd{number}"), *flags).start()
             check(f"discovery accepts the token {token} with {[flag.split('=')[0] for flag in flags]}", names(odd) == ["m7"], names(odd))

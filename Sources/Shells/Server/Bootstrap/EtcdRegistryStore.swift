@@ -52,8 +52,8 @@ final class EtcdRegistryStore {
         for scheme in ["http://", "https://"] where text.lowercased().hasPrefix(scheme) {
             text.removeFirst(scheme.count)
         }
-        // etcd's client ignores a user and a path, and dials the local system if the host is empty.
-        text = String(text.prefix { $0 != "/" })
+        // etcd's client ignores a user, a path and a query, and dials the local system if the host is empty.
+        text = String(text.prefix { !"/?#".contains($0) })
         if let end = text.lastIndex(of: "@") { text.removeSubrange(...end) }
         if text.hasPrefix(":") { text = "localhost" + text }
         do throws(NetworkError) {
