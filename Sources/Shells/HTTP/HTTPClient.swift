@@ -174,9 +174,7 @@ package final class HTTPClient {
             let id = ObjectIdentifier(channel)
             channels[id] = channel
             channel.closeFuture.assumeIsolated().whenComplete { [self] _ in channels[id] = nil }
-            // After a response that changes the protocol, the decoder keeps all further input.
-            let decoder = ByteToMessageHandler(HTTPResponseDecoder(), maximumBufferSize: 256 << 10)
-            try channel.activate { try $0.addHandlers([HTTPRequestEncoder(), decoder, handler]) }
+            try channel.activate { try $0.addHandlers([HTTPRequestEncoder(), HTTP1Decoder.forResponses(), handler]) }
             return channel
         }.nonisolated()
     }

@@ -114,16 +114,9 @@ package final class HTTPServer: Sendable {
     private func addHTTP1Handlers(
         to pipeline: ChannelPipeline.SynchronousOperations, from network: UInt64, _ port: HTTPPort
     ) throws {
-        var limits = NIOHTTPDecoderLimitConfiguration()
-        limits.maxHeaderListSize = settings.maxHeaderByteCount
-        limits.maxHeaderFieldSize = settings.maxHeaderByteCount
-        // After CONNECT or an Upgrade header, the decoder keeps all further input.
-        let decoder = ByteToMessageHandler(
-            HTTPRequestDecoder(leftOverBytesStrategy: .fireError, limitConfiguration: limits),
-            maximumBufferSize: 2 * settings.maxHeaderByteCount)
         try pipeline.addHandlers([
             InputChunker(chunkByteCount: settings.inputChunkByteCount), LineEndConverter(), HTTPResponseEncoder(),
-            decoder,
+            HTTP1Decoder.forRequests(maxHeaderByteCount: settings.maxHeaderByteCount),
         ])
         if let count = settings.maxPipelinedCount { try pipeline.addHandler(PipelineLimit(maxCount: count)) }
         try pipeline.addHandlers([HTTPServerPipelineHandler(), makeConnection(table.reserve(from: network), port)])

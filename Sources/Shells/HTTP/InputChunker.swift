@@ -150,3 +150,24 @@ final class LineEndConverter: ChannelInboundHandler, RemovableChannelHandler {
         if isHeadComplete { context.pipeline.syncOperations.removeHandler(context: context, promise: nil) }
     }
 }
+
+/// Creates the handlers that decode HTTP/1.
+///
+/// Each decoder is created in a statement before its handler, which completes the metadata of its type. The runtime of
+/// Swift 6.3 crashes if it checks a conformance of a generic class while another thread completes its type arguments.
+enum HTTP1Decoder {
+    static func forRequests(maxHeaderByteCount: Int) -> any ChannelHandler {
+        var limits = NIOHTTPDecoderLimitConfiguration()
+        limits.maxHeaderListSize = maxHeaderByteCount
+        limits.maxHeaderFieldSize = maxHeaderByteCount
+        let decoder = HTTPRequestDecoder(leftOverBytesStrategy: .fireError, limitConfiguration: limits)
+        // After CONNECT or an Upgrade header, the decoder keeps all further input.
+        return ByteToMessageHandler(decoder, maximumBufferSize: 2 * maxHeaderByteCount)
+    }
+
+    static func forResponses() -> any ChannelHandler {
+        let decoder = HTTPResponseDecoder()
+        // After a response that changes the protocol, the decoder keeps all further input.
+        return ByteToMessageHandler(decoder, maximumBufferSize: 256 << 10)
+    }
+}
