@@ -45,7 +45,7 @@ unit-build: test-dependencies
 	$(SWIFT) build --build-tests --quiet
 
 unit: unit-build ## a test that hangs fails after 20 minutes
-	timeout --verbose 20m $(SWIFT) test --skip-build --quiet
+	SWIFT_BACKTRACE=threads=crashed,registers=none,images=none timeout --verbose 20m $(SWIFT) test --skip-build --quiet
 
 simulator: dependencies ## build the simulator, which also checks the recorded histories of the cluster tests
 	$(SWIFT) build --traits Simulation -c release --static-swift-stdlib --scratch-path .build/simulation --product martlet-sim
