@@ -1,5 +1,6 @@
 import EtcdMessages
 import Primitives
+import SimulatedPlatform
 import Store
 import Testing
 
@@ -208,5 +209,26 @@ import Testing
             #expect(bench.mvcc.remove(batch) <= 3)
         }
         #expect(bench.mvcc.counts.compactionCopyByteCount == 4096 && bench.mvcc.counts.compactedRecordCount == 29)
+    }
+
+    /// The branch changes after it was verified. The scan still reads the first leaf, but a search for one of its keys
+    /// leads to the damaged third leaf. The scan searches when it reaches `byteCount`, and at its end.
+    @Test(arguments: [1, Int.max]) func aScanReportsADamagedPageThatOnlyItsSearchesRead(byteCount: Int) throws {
+        let bench = try Bench()
+        for _ in 0..<15 { try bench.put("replaced", String(repeating: "v", count: 1000)) }
+        try bench.commit()
+        try bench.range(at: 2)
+        let separator = Revision(main: 8, sub: 0).bucketKey()
+        let ranges = try #require(bench.disk.contents(of: "/data/db")).prefix(1 << 16).ranges(of: separator)
+        try #require(ranges.count == 2, "the key is in the branch and in the third leaf")
+        for range in ranges {
+            bench.disk.replace(with: Revision(main: 2, sub: 0).bucketKey(), at: range.lowerBound, of: "/data/db")
+        }
+        _ = try bench.mvcc.compact(to: 10)
+        while bench.mvcc.compactsIndexNext { try bench.mvcc.compactionStep(budget: 100) }
+        let scan = bench.mvcc.beginCompactionScan(recordCount: 2, byteCount: byteCount)
+        defer { bench.store.release(scan.view) }
+        let error = StoreError.corrupt("page \(ranges[0].lowerBound / 4096): checksum mismatch")
+        #expect(throws: MVCCError.store(error)) { try scan.run() }
     }
 }

@@ -118,6 +118,18 @@ import Testing
         #expect(try restart(member) == .rebuilt)
     }
 
+    @Test(arguments: [DiskOperation.truncate, .write, .sync, .rename])
+    func aFailedWriteLeavesOnlyTheOldFile(operation: DiskOperation) throws {
+        let disk = try saved().crashed()
+        let (names, contents) = (disk.names(in: settings.snapDirectory), disk.contents(of: path))
+        var file = try #require(IndexFile.read(disk: disk, storePath: settings.storePath))
+        file.storeState.append(1)
+        disk.inject(.fail(.noSpace), atNext: operation)
+        let error = #expect(throws: DiskError.self) { try file.write(disk: disk, storePath: settings.storePath) }
+        #expect(error?.kind == .noSpace)
+        #expect(disk.names(in: settings.snapDirectory) == names && disk.contents(of: path) == contents)
+    }
+
     @Test func smallAndUnchangedIndexesAreNotSaved() throws {
         let (small, unchanged) = (try TestMember.ready(settings: settings), try saved())
         try unchanged.disk.remove(path)

@@ -54,6 +54,17 @@ import Testing
         #expect(lessor.exists(LeaseID(1)) && !lessor.exists(LeaseID(9)) && !lessor.exists(.none))
     }
 
+    /// A single key is stored differently after the removal of a second one.
+    @Test func leasesWithTheSameKeysAreEqual() throws {
+        let id = try lessor.grant(LeaseID(1), ttlSeconds: 60).id
+        lessor.attach(key: [1], to: id)
+        let before = try #require(lessor.lease(id))
+        lessor.attach(key: [2], to: id)
+        #expect(lessor.lease(id) != before)
+        lessor.detach(key: [2], from: id)
+        #expect(lessor.lease(id) == before)
+    }
+
     /// The set grows and shrinks in turn, so that its chunks are split, merged and removed.
     @Test(arguments: [2, 1500])
     func attachedKeysBehaveLikeASortedSet(count: Int) throws {
