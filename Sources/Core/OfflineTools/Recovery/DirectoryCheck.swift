@@ -38,7 +38,7 @@ package final class DirectoryCheck {
         do throws(RecoveryError) {
             if hasDatabase { try openDatabase(at: files.databasePath) }
             try useReceivedDatabase()
-            if hasLog { checkLog() }
+            if hasLog { try checkLog() }
         } catch {
             close()
             throw error
@@ -97,8 +97,8 @@ package final class DirectoryCheck {
         }
     }
 
-    private func checkLog() {
-        let log = LogCheck(
+    private func checkLog() throws(RecoveryError) {
+        let log = try LogCheck(
             disk: disk, path: files.logDirectory, directory: files.shown(files.logDirectory), appliedIndex: appliedIndex
         )
         let snapshots = SnapshotCheck(
@@ -222,7 +222,8 @@ struct LogCheck {
     private(set) var isComplete = false
 
     /// - Parameter appliedIndex: Index of the last entry in the database; nil if it is unknown.
-    init(disk: any Disk, path: String, directory: String, appliedIndex: LogIndex?) {
+    /// - Throws: If a segment cannot be opened for another reason than damage, such as a missing permission.
+    init(disk: any Disk, path: String, directory: String, appliedIndex: LogIndex?) throws(RecoveryError) {
         self.directory = directory
         do throws(WALError) {
             for problem in try WALReader.problems(disk: disk, directory: path) { report(problem) }
@@ -240,6 +241,8 @@ struct LogCheck {
                 report(failure)
             }
             if contents.end.isTorn { reportTornEnd(contents) }
+        } catch .disk(let error) where error.kind != .inputOutput {
+            throw .disk(error)
         } catch {
             report(error)
         }

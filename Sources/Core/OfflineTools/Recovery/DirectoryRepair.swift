@@ -64,18 +64,14 @@ package struct DirectoryRepair {
             let older = check.database.flatMap { current in
                 (try? current.bolt.previous()).map { DatabaseCheck($0, file: current.file) }
             }
-            let olderLog = older.flatMap(completeLog)
+            let olderLog = try older.flatMap(completeLog)
             if let older, let olderLog, !older.hasErrors {
                 try write(older, olderLog)
                 return older
             }
-            if try logReplaces([check.database, older].compactMap(\.self)) {
-                do throws(StoreError) {
-                    try Store.open(disk: disk, path: target.databasePath).close()
-                } catch {
-                    throw .failed("\(error)")
-                }
-                try writeLog(from: WALSnapshot(), nil, check.log)
+            if let whole = try log(replacing: [check.database, older].compactMap(\.self)) {
+                try createStore(at: target.databasePath).close()
+                try writeLog(from: WALSnapshot(), nil, whole.entries, whole)
                 return nil
             }
             if let older, let olderLog, check.database?.hasLostMore(than: older) == true {
@@ -90,28 +86,30 @@ package struct DirectoryRepair {
         return database
     }
 
-    /// Returns whether a start would build all data in these states of the database from the log.
-    private func logReplaces(_ states: [DatabaseCheck]) throws(RecoveryError) -> Bool {
-        guard LogCheck.containsAllData(disk: disk, path: check.files.logDirectory) else { return false }
-        guard let compactedRevision = states.map(\.finishedCompactRevision).min() else { return true }
+    /// Returns the whole log if a start would build all data in these states of the database from it.
+    private func log(replacing states: [DatabaseCheck]) throws(RecoveryError) -> WALContents? {
+        guard LogCheck.containsAllData(disk: disk, path: check.files.logDirectory),
+            let whole = try readAgain(check.log, from: WALSnapshot())
+        else { return nil }
+        guard let compactedRevision = states.map(\.finishedCompactRevision).min() else { return whole }
         // This store is not kept, because the effects of some entries depend on the member's flags.
         let directory = "\(target.snapDirectory)/replay"
         try onDisk { () throws(DiskError) in try disk.makeDirectory(directory) }
-        let entries: [RaftEntry]
-        let store: Store
-        do {
-            entries = try WALReader.readReadable(
-                disk: disk, directory: check.files.logDirectory, from: nil, retention: .complete
-            ).contents.entries
-            store = try Store.open(disk: disk, path: "\(directory)/db")
-        } catch {
-            throw .failed("\(error)")
-        }
+        let store = try createStore(at: "\(directory)/db")
         defer {
             store.close()
             try? disk.removeTree(directory)
         }
-        return states.allSatisfy(try LogReplay(entries, to: store, compactingThrough: compactedRevision).explains)
+        let replay = try LogReplay(whole.entries, to: store, compactingThrough: compactedRevision)
+        return states.allSatisfy(replay.explains) ? whole : nil
+    }
+
+    private func createStore(at path: String) throws(RecoveryError) -> Store {
+        do throws(StoreError) {
+            return try Store.open(disk: disk, path: path)
+        } catch {
+            throw .failed("\(error)")
+        }
     }
 
     /// The new directory cannot show these losses itself.
@@ -135,9 +133,9 @@ package struct DirectoryRepair {
             + "--force-new-cluster, unless it is the only member")
 
     /// Returns the log as a start with an older state of the database would read it; nil if it lacks later entries.
-    private func completeLog(after older: DatabaseCheck) -> LogCheck? {
+    private func completeLog(after older: DatabaseCheck) throws(RecoveryError) -> LogCheck? {
         guard let index = older.store?.appliedIndex, let directory = check.log?.directory else { return nil }
-        let log = LogCheck(disk: disk, path: check.files.logDirectory, directory: directory, appliedIndex: index)
+        let log = try LogCheck(disk: disk, path: check.files.logDirectory, directory: directory, appliedIndex: index)
         return log.isComplete && index.rawValue >= log.start.index ? log : nil
     }
 
@@ -219,15 +217,39 @@ package struct DirectoryRepair {
 
     // MARK: Log
 
+    /// Reads a checked log with the data of its requests; nil if nothing can be read, as during the check.
+    ///
+    /// - Throws: If the log ends at another position now. On a failing disk, the repair would otherwise lose entries
+    ///   that the check has reported as recoverable.
+    private func readAgain(_ log: LogCheck?, from start: WALSnapshot?) throws(RecoveryError) -> WALContents? {
+        let read: (contents: WALContents?, failure: WALError?)
+        do throws(WALError) {
+            read = try WALReader.readReadable(
+                disk: disk, directory: check.files.logDirectory, from: start, retention: .complete)
+        } catch {
+            read = (nil, error)
+        }
+        guard read.contents?.lastIndex == log?.contents?.lastIndex, read.contents?.hardState == log?.contents?.hardState
+        else {
+            let cause = read.failure.map { " (\($0))" } ?? ""
+            throw .failed(
+                "two reads of the log differ\(cause); copy the directory to another disk, and repair the copy")
+        }
+        return read.contents
+    }
+
     /// Writes the log for a copied database.
     ///
     /// - Parameters:
     ///   - contents: The position and the members in the database.
     ///   - log: The old log; nil if its entries must not be used.
     private func writeLog(behind contents: SnapshotContents, _ log: LogCheck?) throws(RecoveryError) {
+        let checked = log ?? check.log
+        let old = try readAgain(checked, from: checked?.start)
+        let entries = log == nil ? [] : old?.entries ?? []
         let snapshot = check.snapshots?.current
         if let log, log.term(at: contents.index) != nil, [0, snapshot?.metadata.index].contains(log.start.index) {
-            return try writeLog(from: log.start, snapshot, log)
+            return try writeLog(from: log.start, snapshot, entries, old)
         }
         var contents = contents
         contents.term = log?.term(at: contents.index) ?? contents.term
@@ -237,12 +259,12 @@ package struct DirectoryRepair {
         guard contents.index > .zero, contents.term > .zero, !contents.confState.voters.isEmpty else {
             throw .nothingToRecover("the log is damaged, and the database contains no term or no members")
         }
-        try writeLog(from: contents.record, contents.raftSnapshot, log)
+        try writeLog(from: contents.record, contents.raftSnapshot, entries, old)
     }
 
-    /// Writes a log that begins with a snapshot and continues with the readable entries after it.
+    /// Writes a log that begins with a snapshot and continues with the entries after it, and the old log's state.
     private func writeLog(
-        from record: WALSnapshot, _ snapshot: RaftSnapshot?, _ log: LogCheck?
+        from record: WALSnapshot, _ snapshot: RaftSnapshot?, _ entries: [RaftEntry], _ old: WALContents?
     ) throws(RecoveryError) {
         do {
             let directory = check.files.logDirectory
@@ -251,12 +273,8 @@ package struct DirectoryRepair {
                     "no log segment contains the IDs of the member and the cluster; restore the database with "
                         + "'snapshot restore --skip-hash-check'")
             }
-            // A start reads the log from the same position, unless the log is to replace the database.
-            let start = record.index == 0 ? record : (log ?? check.log)?.start
-            let old = try? WALReader.readReadable(disk: disk, directory: directory, from: start, retention: .complete)
-                .contents
-            var entries = (old?.entries ?? [])[...].drop { $0.index <= record.index }
-            if log == nil || entries.first?.index != record.index + 1 { entries = [] }
+            var entries = entries.drop { $0.index <= record.index }
+            if entries.first?.index != record.index + 1 { entries = [] }
             // Forced changes that the database has begun to apply were complete once.
             if let forced = old?.interruptedForceIndex, forced > check.appliedIndex ?? .zero {
                 entries = entries.prefix { $0.index < forced.rawValue }
