@@ -202,6 +202,9 @@ import Testing
         disk.beforeOperation = { [unowned disk] _, _ in disk.inject(.fail(.inputOutput), atNext: .list, under: path) }
         let problem = "snapshot: \(DiskError(.inputOutput, operation: "list", path: path))"
         let expected = Finding(.error, "member/snap", problem, recovery: "the log and the database")
-        #expect(try directory.findings() == [expected])
+        let failure = Finding(
+            .error, path, "list failed: input/output error",
+            recovery: "possibly more; remove the cause, or copy the directory to another disk, and try again")
+        #expect(try directory.findings() == [expected, failure])
     }
 }

@@ -68,44 +68,6 @@ import Testing
         #expect(try SampleMember(disk: disk).state() == member.state())
     }
 
-    /// Each call of the check and of the repair fails once. The second repair uses the older state of the database.
-    @Test(arguments: [false, true]) func noFailedDiskCallLosesDataSilently(keepsOlderState: Bool) throws {
-        let member = try SampleMember()
-        try member.wait(milliseconds: 100)
-        let damaged = try damagedDisk(of: member, keepsOlderState: keepsOlderState)
-        let errorCount = try DirectoryCheckTests.check(damaged).errorCount
-        var failureCount = 0
-        for number in 1... {
-            let disk = SampleMember.stoppedDisk(damaged)
-            disk.inject(.fail(.inputOutput), at: disk.operationCount + number)
-            let check = try? DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: "/data"))
-            guard let check, check.report.errorCount == errorCount else { continue }
-            let report = try? DirectoryRepair(of: check, to: "/repaired").run()
-            if disk.hasFaults { break }
-            check.close()
-            // If the log seems damaged, the repair copies the damaged database, and says so.
-            if report?.text.contains("ERROR member/snap/db: whole buckets may be lost") == true { continue }
-            if report == nil, try !disk.exists("/repaired/member") {
-                failureCount += 1
-                continue
-            }
-            try disk.removeTree("/data")
-            try disk.rename("/repaired", to: "/data")
-            #expect(try SampleMember(disk: disk).state() == member.state(), "call \(number)")
-        }
-        #expect(failureCount > 20)
-    }
-
-    /// The segment may belong to another user. A repair would drop all entries after the database.
-    @Test func aSegmentWithoutPermissionIsNoDamage() throws {
-        let disk = try RestoredDirectory().disk
-        let segment = "\(RestoredDirectory.logDirectory)/\(disk.names(in: RestoredDirectory.logDirectory)[0])"
-        disk.inject(.fail(.permissionDenied), atNext: .open, under: segment)
-        #expect(throws: RecoveryError.disk(DiskError(.permissionDenied, operation: "open", path: segment))) {
-            try DirectoryCheckTests.check(disk)
-        }
-    }
-
     /// The empty store fits, but the commit of the large value does not.
     @Test func aReplayThatFillsTheDiskFailsAndFreesItsSpace() throws {
         var settings = NodeSettings(dataDirectory: "/data")

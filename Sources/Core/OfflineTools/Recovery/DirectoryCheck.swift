@@ -9,7 +9,7 @@ internal import Store
 /// Verifies the data directory of a stopped member without changing it: each file by itself, then the files against
 /// each other. The database stays locked until `close`, so that the member cannot start in the meantime.
 package final class DirectoryCheck {
-    let disk: any Disk
+    let disk: RecordingDisk
     let files: MemberFiles
     private(set) var findings: [Finding] = []
     /// nil if there is no database, or if it has no valid meta page.
@@ -24,7 +24,7 @@ package final class DirectoryCheck {
     ///
     /// - Throws: If the directory is in use, cannot be accessed or is not a data directory.
     package init(disk: any Disk, files: MemberFiles) throws(RecoveryError) {
-        self.disk = disk
+        self.disk = RecordingDisk(disk)
         self.files = files
         let hasDatabase: Bool
         let hasLog: Bool
@@ -38,7 +38,7 @@ package final class DirectoryCheck {
         do throws(RecoveryError) {
             if hasDatabase { try openDatabase(at: files.databasePath) }
             try useReceivedDatabase()
-            if hasLog { try checkLog() }
+            if hasLog { checkLog() }
         } catch {
             close()
             throw error
@@ -46,6 +46,7 @@ package final class DirectoryCheck {
         findings += database?.findings ?? []
         checkPositions()
         checkMembers()
+        if let diskFailure { add(diskFailure) }
     }
 
     package func close() {
@@ -58,6 +59,16 @@ package final class DirectoryCheck {
 
     /// False if a file has an error.
     var isSound: Bool { findings.allSatisfy { $0.severity == .warning } }
+
+    /// The first failed call of the check or of a repair; nil if there was none.
+    var diskFailure: Finding? {
+        disk.firstFailure.map {
+            Finding(
+                .error, $0.path, "\($0.operation) failed: \($0.kind)", recovery: "possibly more; \(Self.diskAdvice)")
+        }
+    }
+
+    static let diskAdvice = "remove the cause, or copy the directory to another disk, and try again"
 
     func add(_ finding: Finding) { findings.append(finding) }
 
@@ -97,8 +108,8 @@ package final class DirectoryCheck {
         }
     }
 
-    private func checkLog() throws(RecoveryError) {
-        let log = try LogCheck(
+    private func checkLog() {
+        let log = LogCheck(
             disk: disk, path: files.logDirectory, directory: files.shown(files.logDirectory), appliedIndex: appliedIndex
         )
         let snapshots = SnapshotCheck(
@@ -222,8 +233,7 @@ struct LogCheck {
     private(set) var isComplete = false
 
     /// - Parameter appliedIndex: Index of the last entry in the database; nil if it is unknown.
-    /// - Throws: If a segment cannot be opened for another reason than damage, such as a missing permission.
-    init(disk: any Disk, path: String, directory: String, appliedIndex: LogIndex?) throws(RecoveryError) {
+    init(disk: any Disk, path: String, directory: String, appliedIndex: LogIndex?) {
         self.directory = directory
         do throws(WALError) {
             for problem in try WALReader.problems(disk: disk, directory: path) { report(problem) }
@@ -241,8 +251,6 @@ struct LogCheck {
                 report(failure)
             }
             if contents.end.isTorn { reportTornEnd(contents) }
-        } catch .disk(let error) where error.kind != .inputOutput {
-            throw .disk(error)
         } catch {
             report(error)
         }

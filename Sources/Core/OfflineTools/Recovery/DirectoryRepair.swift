@@ -20,7 +20,8 @@ package struct DirectoryRepair {
     private let check: DirectoryCheck
     private let staging: StagingDirectory
     private var target: MemberFiles { MemberFiles(dataDirectory: staging.path) }
-    private var disk: any Disk { check.disk }
+    /// The disk for the new directory. The old one is read through `check.disk`.
+    private var disk: any Disk { check.disk.base }
 
     /// - Parameter directory: Absolute path of a new or empty directory.
     package init(of check: DirectoryCheck, to directory: String) throws(RecoveryError) {
@@ -28,7 +29,7 @@ package struct DirectoryRepair {
         staging = StagingDirectory(dataDirectory: directory)
         let old = check.files.dataDirectory
         guard directory != old, !directory.hasPrefix(old + "/") else { throw .unusableTarget(directory) }
-        let names = try onDisk { [disk = check.disk] () throws(DiskError) in
+        let names = try onDisk { [disk = check.disk.base] () throws(DiskError) in
             try disk.exists(directory) ? try disk.list(directory) : []
         }
         guard names.isEmpty else { throw .unusableTarget(directory) }
@@ -47,10 +48,12 @@ package struct DirectoryRepair {
             try onDisk { () throws(DiskError) in try staging.finish(releasing: lock, disk) }
         } catch {
             staging.abandon(disk)
+            if let failure = check.disk.firstFailure { throw .failed("\(failure); \(DirectoryCheck.diskAdvice)") }
             throw error
         }
         let result = try DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: staging.dataDirectory))
         defer { result.close() }
+        if let failure = check.diskFailure { result.add(failure) }
         // An empty database does not show whether there are other members.
         if !check.isSound, result.database?.cluster?.members.count != 1 { result.add(Self.quorumWarning) }
         if let source, source.hasErrors { result.add(source.mayLackBuckets ? Self.bucketsError : Self.recordsError) }
@@ -64,7 +67,7 @@ package struct DirectoryRepair {
             let older = check.database.flatMap { current in
                 (try? current.bolt.previous()).map { DatabaseCheck($0, file: current.file) }
             }
-            let olderLog = try older.flatMap(completeLog)
+            let olderLog = older.flatMap(completeLog)
             if let older, let olderLog, !older.hasErrors {
                 try write(older, olderLog)
                 return older
@@ -88,7 +91,7 @@ package struct DirectoryRepair {
 
     /// Returns the whole log if a start would build all data in these states of the database from it.
     private func log(replacing states: [DatabaseCheck]) throws(RecoveryError) -> WALContents? {
-        guard LogCheck.containsAllData(disk: disk, path: check.files.logDirectory),
+        guard LogCheck.containsAllData(disk: check.disk, path: check.files.logDirectory),
             let whole = try readAgain(check.log, from: WALSnapshot())
         else { return nil }
         guard let compactedRevision = states.map(\.finishedCompactRevision).min() else { return whole }
@@ -133,9 +136,9 @@ package struct DirectoryRepair {
             + "--force-new-cluster, unless it is the only member")
 
     /// Returns the log as a start with an older state of the database would read it; nil if it lacks later entries.
-    private func completeLog(after older: DatabaseCheck) throws(RecoveryError) -> LogCheck? {
+    private func completeLog(after older: DatabaseCheck) -> LogCheck? {
         guard let index = older.store?.appliedIndex, let directory = check.log?.directory else { return nil }
-        let log = try LogCheck(disk: disk, path: check.files.logDirectory, directory: directory, appliedIndex: index)
+        let log = LogCheck(disk: check.disk, path: check.files.logDirectory, directory: directory, appliedIndex: index)
         return log.isComplete && index.rawValue >= log.start.index ? log : nil
     }
 
@@ -222,20 +225,13 @@ package struct DirectoryRepair {
     /// - Throws: If the log ends at another position now. On a failing disk, the repair would otherwise lose entries
     ///   that the check has reported as recoverable.
     private func readAgain(_ log: LogCheck?, from start: WALSnapshot?) throws(RecoveryError) -> WALContents? {
-        let read: (contents: WALContents?, failure: WALError?)
-        do throws(WALError) {
-            read = try WALReader.readReadable(
-                disk: disk, directory: check.files.logDirectory, from: start, retention: .complete)
-        } catch {
-            read = (nil, error)
+        let again = try? WALReader.readReadable(
+            disk: check.disk, directory: check.files.logDirectory, from: start, retention: .complete
+        ).contents
+        guard again?.lastIndex == log?.contents?.lastIndex, again?.hardState == log?.contents?.hardState else {
+            throw .failed("two reads of the log differ; \(DirectoryCheck.diskAdvice)")
         }
-        guard read.contents?.lastIndex == log?.contents?.lastIndex, read.contents?.hardState == log?.contents?.hardState
-        else {
-            let cause = read.failure.map { " (\($0))" } ?? ""
-            throw .failed(
-                "two reads of the log differ\(cause); copy the directory to another disk, and repair the copy")
-        }
-        return read.contents
+        return again
     }
 
     /// Writes the log for a copied database.
@@ -268,7 +264,7 @@ package struct DirectoryRepair {
     ) throws(RecoveryError) {
         do {
             let directory = check.files.logDirectory
-            guard let metadata = try WALReader.metadata(disk: disk, directory: directory) else {
+            guard let metadata = try WALReader.metadata(disk: check.disk, directory: directory) else {
                 throw RecoveryError.nothingToRecover(
                     "no log segment contains the IDs of the member and the cluster; restore the database with "
                         + "'snapshot restore --skip-hash-check'")
