@@ -38,6 +38,11 @@ import Testing
         }
     }
 
+    private func segments(on disk: SimulatedDisk) -> [String] {
+        let directory = RestoredDirectory.logDirectory
+        return disk.names(in: directory).filter { $0.hasSuffix(".wal") }.map { "\(directory)/\($0)" }
+    }
+
     private func repair(_ disk: SimulatedDisk) throws -> CheckReport {
         let check = try DirectoryCheck(disk: disk, files: files)
         defer { check.close() }
@@ -71,8 +76,7 @@ import Testing
     @Test(arguments: [DiskError.Kind.inputOutput, .permissionDenied, .other(117)])
     func aRepairWithoutAnUnreadableSegmentHasAnError(kind: DiskError.Kind) throws {
         let disk = try disk(needing: .endOfPurgedLog)
-        let name = try #require(disk.names(in: RestoredDirectory.logDirectory).first { $0.hasSuffix(".wal") })
-        let segment = "\(RestoredDirectory.logDirectory)/\(name)"
+        let segment = try #require(segments(on: disk).first)
         disk.beforeOperation = { [unowned disk] _, _ in disk.inject(.fail(kind), atNext: .open, under: segment) }
         let errors = try repair(disk).findings.filter { $0.severity == .error }
         #expect(errors.map(\.problem) == ["open failed: \(kind)"] && errors.first?.file == segment)
@@ -84,11 +88,36 @@ import Testing
         let disk = try disk(needing: source)
         let check = try DirectoryCheck(disk: disk, files: files)
         defer { check.close() }
-        let name = try #require(disk.names(in: RestoredDirectory.logDirectory).last { $0.hasSuffix(".wal") })
-        let segment = "\(RestoredDirectory.logDirectory)/\(name)"
+        let segment = try #require(segments(on: disk).last)
         let key = try #require(disk.contents(of: segment)?.firstRange(of: Bytes(text: "only in the log")))
         try disk.open(segment, .readWrite).truncate(byteCount: key.lowerBound)
         let error = #expect(throws: RecoveryError.self) { try DirectoryRepair(of: check, to: "/repaired").run() }
         #expect(error?.description.contains("two reads of the log differ") == true)
+    }
+
+    /// A link to a volume that is not mounted has this effect.
+    @Test(arguments: [false, true]) func aDirectoryIsOnlyLostIfItsParentLacksIt(isLost: Bool) throws {
+        let (disk, directory) = (try disk(needing: .wholeLog), "/data/member/snap")
+        if isLost { try disk.removeTree(directory) }
+        disk.beforeOperation = { [unowned disk] _, _ in disk.inject(.fail(.notFound), atNext: .list, under: directory) }
+        #expect(try repair(disk).findings.filter { $0.severity == .error }.map(\.file) == (isLost ? [] : [directory]))
+    }
+
+    @Test func aFailedReadDoesNotHideAFullTarget() throws {
+        let disk = try disk(needing: .endOfPurgedLog)
+        disk.inject(.fail(.permissionDenied), atNext: .open, under: path + ".checksums")
+        disk.inject(.fail(.noSpace), atNext: .write, under: "/repaired")
+        let text = try #require(throws: RecoveryError.self) { try repair(disk) }.description
+        #expect(text.contains("permission denied") && text.contains("no space left"))
+    }
+
+    /// The lost part of the log may have recorded the installation of this file.
+    @Test(arguments: [1, 1000]) func aLaterReceivedDatabaseBesideALostSectorIsAnError(index: UInt64) throws {
+        let disk = try disk(needing: .endOfPurgedLog)
+        let received = "/data/member/snap/\(SnapshotName.database(index: LogIndex(index)))"
+        disk.place([1], at: received)
+        #expect(try DirectoryCheckTests.check(disk).findings.map(\.recovery) == ["the next start removes it"])
+        disk.replace(with: Bytes(repeating: 0, count: 512), at: 1024, of: try #require(segments(on: disk).first))
+        #expect(try repair(disk).findings.filter { $0.severity == .error }.map(\.file) == (index > 1 ? [received] : []))
     }
 }

@@ -24,11 +24,7 @@ package struct CheckReport: Equatable, Sendable {
 
     package var text: String {
         var lines = summary.map { "\($0.key.text): \($0.value.stringValue?.text ?? $0.value.encoded().text)" }
-        for finding in findings {
-            let position = finding.position.isEmpty ? "" : ", \(finding.position)"
-            lines.append("\(finding.severity.rawValue.uppercased()) \(finding.file)\(position): \(finding.problem)")
-            lines.append("    recoverable: \(finding.recovery)")
-        }
+        lines += findings.map(\.text)
         lines.append("\(errorCount) errors, \(warningCount) warnings")
         return lines.map { $0 + "\n" }.joined()
     }
@@ -71,7 +67,7 @@ package struct Finding: Equatable, Sendable {
     }
 
     package var severity: Severity
-    /// Path of the file, relative to the data directory.
+    /// Path of the file, absolute or relative to the data directory.
     package var file: String
     /// Position in the file, such as `page 12`; empty if the problem concerns the whole file.
     package var position = ""
@@ -93,5 +89,11 @@ package struct Finding: Equatable, Sendable {
             JSONMember("position", .string(text: position)), JSONMember("problem", .string(text: problem)),
             JSONMember("recovery", .string(text: recovery)),
         ])
+    }
+
+    /// Two lines, without a final line break.
+    var text: String {
+        let place = position.isEmpty ? file : "\(file), \(position)"
+        return "\(severity.rawValue.uppercased()) \(place): \(problem)\n    recoverable: \(recovery)"
     }
 }

@@ -16,6 +16,8 @@ package final class DirectoryCheck {
     private(set) var database: DatabaseCheck?
     /// The database that a received file will replace. Its lock excludes a start.
     private var replaced: DatabaseCheck?
+    /// Paths of received files that are newer than the database, and that the log has not recorded.
+    private var unconfirmedPaths: [String] = []
     /// nil if there is no log.
     private(set) var log: LogCheck?
     private(set) var snapshots: SnapshotCheck?
@@ -23,8 +25,8 @@ package final class DirectoryCheck {
     /// Performs all checks.
     ///
     /// - Throws: If the directory is in use, cannot be accessed or is not a data directory.
-    package init(disk: any Disk, files: MemberFiles) throws(RecoveryError) {
-        self.disk = RecordingDisk(disk)
+    package init(disk base: any Disk, files: MemberFiles) throws(RecoveryError) {
+        disk = RecordingDisk(base)
         self.files = files
         let hasDatabase: Bool
         let hasLog: Bool
@@ -46,7 +48,11 @@ package final class DirectoryCheck {
         findings += database?.findings ?? []
         checkPositions()
         checkMembers()
-        if let diskFailure { add(diskFailure) }
+        // Without damage, the log has lost no record, and the member has never acknowledged these files.
+        if isSound {
+            for path in exchange(&unconfirmedPaths, with: []) { warnOfReceivedDatabase(at: path, isNeeded: false) }
+        }
+        findings += omissions
     }
 
     package func close() {
@@ -60,12 +66,17 @@ package final class DirectoryCheck {
     /// False if a file has an error.
     var isSound: Bool { findings.allSatisfy { $0.severity == .warning } }
 
-    /// The first failed call of the check or of a repair; nil if there was none.
-    var diskFailure: Finding? {
-        disk.firstFailure.map {
+    /// The files that may contain more data than the check or a repair has used. Their paths are absolute, because the
+    /// report of a repaired directory repeats them.
+    var omissions: [Finding] {
+        let unconfirmed = unconfirmedPaths.map {
             Finding(
-                .error, $0.path, "\($0.operation) failed: \($0.kind)", recovery: "possibly more; \(Self.diskAdvice)")
+                .error, $0, "the file from the leader is newer than the database, but the log does not name it",
+                recovery: "its data, with 'snapshot restore --skip-hash-check'; a repair does not use it")
         }
+        guard let failure = disk.firstFailure else { return unconfirmed }
+        let problem = "\(failure.operation) failed: \(failure.kind)"
+        return unconfirmed + [Finding(.error, failure.path, problem, recovery: "possibly more; \(Self.diskAdvice)")]
     }
 
     static let diskAdvice = "remove the cause, or copy the directory to another disk, and try again"
@@ -96,16 +107,23 @@ package final class DirectoryCheck {
         let newest = LogIndex(records?.last?.index ?? 0)
         for index in received {
             let path = "\(files.snapDirectory)/\(SnapshotName.database(index: index))"
+            if index > max(newest, appliedIndex ?? .zero) {
+                unconfirmedPaths.append(path)
+                continue
+            }
             let isNeeded = index == newest && index > appliedIndex ?? .zero
-            add(
-                Finding(
-                    .warning, files.shown(path),
-                    "the file was received from the leader and has not replaced the database",
-                    recovery: isNeeded ? "the next start uses it" : "the next start removes it"))
+            warnOfReceivedDatabase(at: path, isNeeded: isNeeded)
             guard isNeeded else { continue }
             replaced = database.take()
             try openDatabase(at: path)
         }
+    }
+
+    private func warnOfReceivedDatabase(at path: String, isNeeded: Bool) {
+        add(
+            Finding(
+                .warning, files.shown(path), "the file was received from the leader and has not replaced the database",
+                recovery: isNeeded ? "the next start uses it" : "the next start removes it"))
     }
 
     private func checkLog() {

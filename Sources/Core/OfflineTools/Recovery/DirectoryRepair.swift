@@ -48,12 +48,11 @@ package struct DirectoryRepair {
             try onDisk { () throws(DiskError) in try staging.finish(releasing: lock, disk) }
         } catch {
             staging.abandon(disk)
-            if let failure = check.disk.firstFailure { throw .failed("\(failure); \(DirectoryCheck.diskAdvice)") }
-            throw error
+            throw check.omissions.isEmpty ? error : .withOmissions(error, check.omissions)
         }
         let result = try DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: staging.dataDirectory))
         defer { result.close() }
-        if let failure = check.diskFailure { result.add(failure) }
+        check.omissions.forEach(result.add)
         // An empty database does not show whether there are other members.
         if !check.isSound, result.database?.cluster?.members.count != 1 { result.add(Self.quorumWarning) }
         if let source, source.hasErrors { result.add(source.mayLackBuckets ? Self.bucketsError : Self.recordsError) }
@@ -325,6 +324,8 @@ package enum RecoveryError: Error, Equatable, Sendable, CustomStringConvertible 
     /// Neither the database nor the log contains enough data.
     case nothingToRecover(String)
     case failed(String)
+    /// An error, and the files that the repair could not use, which may be its cause.
+    indirect case withOmissions(RecoveryError, [Finding])
 
     package var description: String {
         switch self {
@@ -335,6 +336,7 @@ package enum RecoveryError: Error, Equatable, Sendable, CustomStringConvertible 
         case .unusableTarget(let directory): "\(directory) must be an empty or new directory outside the damaged one"
         case .nothingToRecover(let reason): "nothing can be recovered: \(reason)"
         case .failed(let reason): "the repair failed: \(reason)"
+        case .withOmissions(let error, let findings): "\(error)" + findings.map { "\n" + $0.text }.joined()
         }
     }
 }

@@ -1,4 +1,5 @@
 internal import Environment
+internal import Node
 internal import Primitives
 
 /// A read-only view of a disk that remembers its first error.
@@ -9,7 +10,7 @@ internal import Primitives
 /// `@unchecked Sendable`: a check and its repair use one thread.
 final class RecordingDisk: Disk, @unchecked Sendable {
     let base: any Disk
-    /// nil if no call has failed. A missing directory is no failure.
+    /// nil if no call has failed. A missing name is no failure, unless its directory contains it.
     private(set) var firstFailure: DiskError?
 
     init(_ base: any Disk) { self.base = base }
@@ -25,11 +26,27 @@ final class RecordingDisk: Disk, @unchecked Sendable {
     }
 
     func list(_ directory: String) throws(DiskError) -> [String] {
-        do { return try base.list(directory) } catch { throw error.kind == .notFound ? error : record(error) }
+        do {
+            return try base.list(directory)
+        } catch {
+            throw error.kind == .notFound && !isListed(directory) ? error : record(error)
+        }
     }
 
     func status(_ path: String) throws(DiskError) -> DiskEntryStatus? {
-        do { return try base.status(path) } catch { throw record(error) }
+        do {
+            let status = try base.status(path)
+            if status == nil, isListed(path) { _ = record(DiskError(.notFound, operation: "status", path: path)) }
+            return status
+        } catch {
+            throw record(error)
+        }
+    }
+
+    /// Returns whether the parent contains a name that was not found, such as a link to a volume that is not mounted.
+    private func isListed(_ path: String) -> Bool {
+        let names = (try? base.list(DataDirectory.parent(of: path))) ?? []
+        return names.contains { path.hasSuffix("/\($0)") }
     }
 
     func space(of directory: String) -> DiskSpace {
