@@ -59,7 +59,10 @@ def test_directories(name, tmp_path):
             return  # Martlet does not start with its data
         target = str(tmp_path / "repaired")
         code, found = report(server.data, "--repair", target)
-        check(f"{name}: the repaired directory has no errors", code == 0 and found[1]["errors"] == 0, found)
+        problems = [finding["problem"] for finding in found[1]["findings"] if finding["severity"] == "error"]
+        check(f"{name}: the repair reports the unread entries", code == 1 and problems == ["acknowledged entries may be lost"], found)
+        code, found = report(target)
+        check(f"{name}: the repaired directory has no errors", code == 0 and found[0]["errors"] == 0, found)
         for program in (SERVERS[name], SERVER):
             with Server(program, data=target) as repaired, repaired.client() as client:
                 response = client.call("KV/Range", **EVERYTHING)

@@ -14,7 +14,7 @@ struct CheckCommand: ParsableCommand {
             The directory is not changed.
 
             Exit codes: 0 if there are no errors, 1 if there are errors, 2 if the directory cannot be checked. With \
-            --repair, the codes 0 and 1 refer to the new directory.
+            --repair, 1 means that the new directory has errors or may lack data.
             """)
 
     /// All arguments that are not options of this command, so that errors in them have the documented exit code.

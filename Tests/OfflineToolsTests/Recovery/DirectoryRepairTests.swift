@@ -21,12 +21,13 @@ import Testing
     }
 
     /// Repairs the directory, and returns the repaired one as the data directory of another disk.
-    private func repaired(_ other: SimulatedDisk? = nil) throws -> SimulatedDisk {
+    private func repaired(_ other: SimulatedDisk? = nil, losesEntries: Bool = false) throws -> SimulatedDisk {
         let disk = other ?? disk
         let check = try DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: "/data"))
         defer { check.close() }
         let report = try DirectoryRepair(of: check, to: "/repaired").run()
-        #expect(report.errorCount == 0, "\(report.text)")
+        let problems = report.findings.filter { $0.severity == .error }.map(\.problem)
+        #expect(problems == (losesEntries ? ["acknowledged entries may be lost"] : []), "\(report.text)")
         let result = SampleMember.stoppedDisk(disk)
         try result.removeTree("/data")
         try result.rename("/repaired", to: "/data")
@@ -81,7 +82,7 @@ import Testing
     @Test func theDatabaseSurvivesADamagedLog() throws {
         disk.replace(with: Bytes(repeating: 7, count: 4096), at: 64, of: file("wal", suffix: ".wal"))
         #expect(throws: NodeError.self) { try SampleMember(disk: SampleMember.stoppedDisk(disk)) }
-        let member = try SampleMember(disk: try repaired())
+        let member = try SampleMember(disk: try repaired(losesEntries: true))
         // The last five changes were only in the log.
         #expect(try member.state().revision >= state.revision - 5)
         #expect(try member.state().members == state.members && member.state().leases == state.leases)
@@ -89,7 +90,39 @@ import Testing
 
     @Test func theDatabaseSurvivesALostLogSegment() throws {
         disk.lose(file("wal", suffix: ".wal"))
-        #expect(try SampleMember(disk: try repaired()).state().revision >= state.revision - 5)
+        #expect(try SampleMember(disk: try repaired(losesEntries: true)).state().revision >= state.revision - 5)
+    }
+
+    /// Returns a stopped member with all its segments, and their paths.
+    private func unpurgedLog(snapshotEntryCount: Int) throws -> (disk: SimulatedDisk, segments: [String]) {
+        var settings = SampleMember.settings
+        (settings.maxWALCount, settings.snapshotEntryCount) = (100, .init(snapshotEntryCount))
+        let member = try SampleMember(settings: settings)
+        try member.fill(seed: 3, count: 250)
+        let segments = member.disk.names(in: "/data/member/wal").filter { $0.hasSuffix(".wal") }
+        try #require(segments.count > 3)
+        return (SampleMember.stoppedDisk(member.disk), segments.map { "/data/member/wal/\($0)" })
+    }
+
+    @Test(arguments: [false, true]) func aMissingSegmentIsAnErrorIfAStartNeedsIt(isNeeded: Bool) throws {
+        let (disk, segments) = try unpurgedLog(snapshotEntryCount: isNeeded ? 1000 : 40)
+        disk.lose(segments[1])
+        #expect(((try? SampleMember(disk: SampleMember.stoppedDisk(disk))) == nil) == isNeeded)
+        #expect(try DirectoryCheckTests.check(disk).errorCount == (isNeeded ? 1 : 0))
+        _ = try repaired(disk, losesEntries: isNeeded)
+    }
+
+    @Test func aLaterSnapFileShowsThatTheLogHasLostItsEnd() throws {
+        let (disk, segments) = try unpurgedLog(snapshotEntryCount: 40)
+        for path in segments[2...] + ["/data/member/snap/db"] { disk.lose(path) }
+        #expect(try !DirectoryCheckTests.check(disk).text.contains("all entries"))
+        _ = try repaired(disk, losesEntries: true)
+    }
+
+    @Test func aDatabaseWithoutALogMustBeRestored() throws {
+        try disk.removeTree("/data/member/wal")
+        let error = #expect(throws: RecoveryError.self) { _ = try repaired() }
+        #expect(error?.description.contains("snapshot restore") == true)
     }
 
     @Test func aLostSnapFileIsWrittenAgain() throws {

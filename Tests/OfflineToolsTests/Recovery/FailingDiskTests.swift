@@ -79,7 +79,8 @@ import Testing
         let segment = try #require(segments(on: disk).first)
         disk.beforeOperation = { [unowned disk] _, _ in disk.inject(.fail(kind), atNext: .open, under: segment) }
         let errors = try repair(disk).findings.filter { $0.severity == .error }
-        #expect(errors.map(\.problem) == ["open failed: \(kind)"] && errors.first?.file == segment)
+        #expect(errors.map(\.problem) == ["open failed: \(kind)", "acknowledged entries may be lost"])
+        #expect(errors.first?.file == segment)
     }
 
     @Test(arguments: [Source.wholeLog, .endOfPurgedLog]) func aLogThatChangesAfterItsCheckIsAnError(source: Source)
@@ -118,6 +119,6 @@ import Testing
         disk.place([1], at: received)
         #expect(try DirectoryCheckTests.check(disk).findings.map(\.recovery) == ["the next start removes it"])
         disk.replace(with: Bytes(repeating: 0, count: 512), at: 1024, of: try #require(segments(on: disk).first))
-        #expect(try repair(disk).findings.filter { $0.severity == .error }.map(\.file) == (index > 1 ? [received] : []))
+        #expect(try repair(disk).findings.contains { $0.severity == .error && $0.file == received } == (index > 1))
     }
 }

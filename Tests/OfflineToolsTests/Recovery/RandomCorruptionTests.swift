@@ -78,6 +78,26 @@ import Testing
         #expect(counts[.rejected, default: 0] > 100 && counts[.harmless, default: 0] > 50, "\(counts)")
     }
 
+    @Test func aRepairWithoutErrorsHasAllData() throws {
+        let sample = try Sample()
+        var completeCount = 0
+        for seed in UInt64(2000)..<2120 {
+            var entropy = SeededEntropy(seed: seed)
+            let disk = SampleMember.stoppedDisk(sample.disk)
+            guard let corruption = RandomCorruption(disk, older: sample.older, &entropy) else { continue }
+            let check = try DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: "/data"))
+            defer { check.close() }
+            guard check.report.errorCount > 0, let report = try? DirectoryRepair(of: check, to: "/repaired").run(),
+                report.errorCount == 0
+            else { continue }
+            try disk.removeTree("/data")
+            try disk.rename("/repaired", to: "/data")
+            #expect(try Self.effect(on: disk, sample) == .harmless, "seed \(seed): \(corruption)")
+            completeCount += 1
+        }
+        #expect(completeCount > 5)
+    }
+
     /// The database of a real etcd has no page checksums. The check must still name it whenever a member does not
     /// start.
     @Test func aDatabaseWithoutChecksumsIsNamed() throws {

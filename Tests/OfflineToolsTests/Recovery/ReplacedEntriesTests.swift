@@ -70,7 +70,7 @@ import Testing
         let check = try DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: "/data"))
         defer { check.close() }
         #expect(check.report.errorCount == 1)
-        #expect(try DirectoryRepair(of: check, to: "/repaired").run().errorCount == 0)
+        #expect(try DirectoryRepair(of: check, to: "/repaired").run().text.contains("entries may be lost"))
         let start = try WALReader.validSnapshots(disk: disk, directory: "/repaired/member/wal").last
         #expect(start?.term == state.term + 1)
         #expect(try WALReader.read(disk: disk, directory: "/repaired/member/wal", from: start).entries == [])
@@ -132,7 +132,7 @@ import Testing
         let check = try DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: "/data"))
         defer { check.close() }
         #expect(check.report.errorCount == 1)
-        _ = try DirectoryRepair(of: check, to: "/repaired").run()
+        #expect(try DirectoryRepair(of: check, to: "/repaired").run().text.contains("entries may be lost"))
         let log = try WALReader.read(disk: disk, directory: "/repaired/member/wal")
         #expect(log.hardState.commit == commit && log.lastIndex == LogIndex(commit))
     }

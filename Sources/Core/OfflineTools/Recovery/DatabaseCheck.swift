@@ -214,11 +214,16 @@ struct SnapshotCheck {
     private(set) var findings: [Finding] = []
     /// The snapshot from which a start reads the log; nil if there is none, or its file is damaged.
     private(set) var current: RaftSnapshot?
+    /// The greatest index in the name of a file.
+    private(set) var newestIndex = LogIndex.zero
 
     init(_ snapshots: SnapshotDirectory, directory: String, log: LogCheck) {
         self.directory = directory
         do throws(SnapshotError) {
-            for name in try snapshots.snapshotNames() { check(name, snapshots, log) }
+            for name in try snapshots.snapshotNames() {
+                check(name, snapshots, log)
+                newestIndex = max(newestIndex, name.index)
+            }
             let isMissing = !findings.contains { $0.file == file(log.start) }
             if log.start.index > 0, current == nil, isMissing { reportUnusable(log.start, "the file is missing") }
         } catch {

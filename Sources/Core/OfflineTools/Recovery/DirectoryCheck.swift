@@ -79,6 +79,18 @@ package final class DirectoryCheck {
         return unconfirmed + [Finding(.error, failure.path, problem, recovery: "possibly more; \(Self.diskAdvice)")]
     }
 
+    /// Returns whether the files of a damaged directory suggest committed entries after an index.
+    func mayHaveEntries(after index: LogIndex) -> Bool {
+        guard let log, log.isComplete, let contents = log.contents else { return true }
+        for mismatch in database.map(log.mismatches) ?? [] {
+            switch mismatch {
+            case .endsEarlier, .outdatedEntry, .noMemberID: return true
+            case .startsLater, .restoredDataMissing, .otherCluster, .interruptedForce: break
+            }
+        }
+        return max(LogIndex(contents.hardState.commit), snapshots?.newestIndex ?? .zero) > index
+    }
+
     static let diskAdvice = "remove the cause, or copy the directory to another disk, and try again"
 
     func add(_ finding: Finding) { findings.append(finding) }
@@ -150,8 +162,13 @@ package final class DirectoryCheck {
         guard let database, let store = database.store else {
             if database == nil {
                 let recovery =
-                    LogCheck.containsAllData(disk: disk, path: files.logDirectory)
-                    ? "all data: the log contains all entries" : "nothing"
+                    if !LogCheck.containsAllData(disk: disk, path: files.logDirectory) {
+                        "nothing"
+                    } else if !omissions.isEmpty || mayHaveEntries(after: log.contents?.lastIndex ?? .zero) {
+                        "the entries in the log, which may have lost its end"
+                    } else {
+                        "all data: the log contains all entries"
+                    }
                 add(Finding(.error, files.shown(files.databasePath), "there is no usable database", recovery: recovery))
             }
             return
@@ -270,8 +287,10 @@ struct LogCheck {
             }
             if contents.end.isTorn { reportTornEnd(contents) }
         } catch {
-            report(error)
+            // This includes a missing segment that a start needs.
+            findings.append(Finding(.error, directory, "\(error)", recovery: "the database"))
         }
+        assertAlways(isComplete || findings.contains { $0.severity == .error }, "an incomplete log has an error")
     }
 
     /// Returns the term of an entry after `start`, or of `start` itself; nil for other entries.

@@ -53,6 +53,9 @@ package struct DirectoryRepair {
         let result = try DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: staging.dataDirectory))
         defer { result.close() }
         check.omissions.forEach(result.add)
+        if !check.isSound, check.mayHaveEntries(after: result.log?.contents?.lastIndex ?? .zero) {
+            result.add(Self.entriesError)
+        }
         // An empty database does not show whether there are other members.
         if !check.isSound, result.database?.cluster?.members.count != 1 { result.add(Self.quorumWarning) }
         if let source, source.hasErrors { result.add(source.mayLackBuckets ? Self.bucketsError : Self.recordsError) }
@@ -118,6 +121,10 @@ package struct DirectoryRepair {
     private static let recordsError = Finding(
         .error, "member/snap/db", "records may be lost or wrong, and the entries after them may have other effects",
         recovery: "prefer a backup or another member; otherwise start without access for clients, and verify the keys")
+
+    private static let entriesError = Finding(
+        .error, "member/wal", "acknowledged entries may be lost",
+        recovery: "the state at lastIndex; prefer another member or a backup with later entries")
 
     private static let bucketsError = Finding(
         .error, "member/snap/db", "whole buckets may be lost, and authentication may be disabled",
@@ -263,7 +270,7 @@ package struct DirectoryRepair {
     ) throws(RecoveryError) {
         do {
             let directory = check.files.logDirectory
-            guard let metadata = try WALReader.metadata(disk: check.disk, directory: directory) else {
+            guard check.log != nil, let metadata = try WALReader.metadata(disk: check.disk, directory: directory) else {
                 throw RecoveryError.nothingToRecover(
                     "no log segment contains the IDs of the member and the cluster; restore the database with "
                         + "'snapshot restore --skip-hash-check'")
