@@ -119,6 +119,25 @@ import Testing
         _ = try repaired(disk, losesEntries: true)
     }
 
+    /// The member may never have acknowledged these entries, but its cluster has committed them.
+    @Test(arguments: [
+        "\(SnapshotName(term: Term(2), index: LogIndex(1000)))", SnapshotName.database(index: LogIndex(1000)),
+    ])
+    func aLaterSnapshotShowsMissingEntriesInASoundDirectory(name: String) throws {
+        disk.place([1], at: "/data/member/snap/\(name)")
+        #expect(try DirectoryCheckTests.check(disk).errorCount == 0)
+        _ = try repaired(losesEntries: true)
+    }
+
+    @Test func aMisnamedSegmentThatHidesLaterOnesIsAnError() throws {
+        let (disk, segments) = try unpurgedLog(snapshotEntryCount: 1000)
+        let copy = try #require(disk.contents(of: segments[0]))
+        disk.place(copy, at: "/data/member/wal/0000000000000099-0000000000000000.wal")
+        disk.lose("/data/member/snap/db")
+        #expect(try DirectoryCheckTests.check(disk).text.contains("begins after the end of the log"))
+        _ = try repaired(disk, losesEntries: true)
+    }
+
     @Test func aDatabaseWithoutALogMustBeRestored() throws {
         try disk.removeTree("/data/member/wal")
         let error = #expect(throws: RecoveryError.self) { _ = try repaired() }

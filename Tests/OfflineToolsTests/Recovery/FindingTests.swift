@@ -89,6 +89,12 @@ import Testing
         }
     }
 
+    @Test func anUnusableReceivedDatabaseLeavesTheOlderOne() throws {
+        disk.place([1], at: "/data/member/snap/\(SnapshotName.database(index: LogIndex(1)))")
+        try directory.changeDatabase { $0.delete(.meta, key: MetaKey.consistentIndex) }
+        #expect(try directory.findings().last?.recovery == "this older database, if you move the received file away")
+    }
+
     /// Only the file that the next start uses is verified. The other one would be an error.
     @Test(arguments: [false, true]) func aReceivedDatabaseIsVerifiedIfItIsNewer(isNewer: Bool) throws {
         let file = "member/snap/\(SnapshotName.database(index: LogIndex(1)))"

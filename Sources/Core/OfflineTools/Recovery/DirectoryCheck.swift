@@ -18,6 +18,8 @@ package final class DirectoryCheck {
     private var replaced: DatabaseCheck?
     /// Paths of received files that are newer than the database, and that the log has not recorded.
     private var unconfirmedPaths: [String] = []
+    /// The greatest index of a received file.
+    private var receivedIndex = LogIndex.zero
     /// nil if there is no log.
     private(set) var log: LogCheck?
     private(set) var snapshots: SnapshotCheck?
@@ -79,7 +81,7 @@ package final class DirectoryCheck {
         return unconfirmed + [Finding(.error, failure.path, problem, recovery: "possibly more; \(Self.diskAdvice)")]
     }
 
-    /// Returns whether the files of a damaged directory suggest committed entries after an index.
+    /// Returns whether the files suggest committed entries after an index.
     func mayHaveEntries(after index: LogIndex) -> Bool {
         guard let log, log.isComplete, let contents = log.contents else { return true }
         for mismatch in database.map(log.mismatches) ?? [] {
@@ -88,7 +90,7 @@ package final class DirectoryCheck {
             case .startsLater, .restoredDataMissing, .otherCluster, .interruptedForce: break
             }
         }
-        return max(LogIndex(contents.hardState.commit), snapshots?.newestIndex ?? .zero) > index
+        return max(LogIndex(contents.hardState.commit), snapshots?.newestIndex ?? .zero, receivedIndex) > index
     }
 
     static let diskAdvice = "remove the cause, or copy the directory to another disk, and try again"
@@ -118,6 +120,7 @@ package final class DirectoryCheck {
         let records = try? WALReader.readableSnapshots(disk: disk, directory: files.logDirectory).snapshots
         let newest = LogIndex(records?.last?.index ?? 0)
         for index in received {
+            receivedIndex = max(receivedIndex, index)
             let path = "\(files.snapDirectory)/\(SnapshotName.database(index: index))"
             if index > max(newest, appliedIndex ?? .zero) {
                 unconfirmedPaths.append(path)
@@ -162,7 +165,9 @@ package final class DirectoryCheck {
         guard let database, let store = database.store else {
             if database == nil {
                 let recovery =
-                    if !LogCheck.containsAllData(disk: disk, path: files.logDirectory) {
+                    if replaced != nil {
+                        "this older database, if you move the received file away"
+                    } else if !LogCheck.containsAllData(disk: disk, path: files.logDirectory) {
                         "nothing"
                     } else if !omissions.isEmpty || mayHaveEntries(after: log.contents?.lastIndex ?? .zero) {
                         "the entries in the log, which may have lost its end"
@@ -271,7 +276,8 @@ struct LogCheck {
     init(disk: any Disk, path: String, directory: String, appliedIndex: LogIndex?) {
         self.directory = directory
         do throws(WALError) {
-            for problem in try WALReader.problems(disk: disk, directory: path) { report(problem) }
+            let problems = try WALReader.problems(disk: disk, directory: path)
+            for problem in problems { report(problem) }
             let recorded = try WALReader.readableSnapshots(disk: disk, directory: path)
             snapshots = recorded.snapshots
             // Like a start: the database can be older than the last record.
@@ -286,6 +292,9 @@ struct LogCheck {
                 report(failure)
             }
             if contents.end.isTorn { reportTornEnd(contents) }
+            if isComplete, case .notContiguous(let first)? = problems.first {
+                checkUnusedSegments(((try? disk.list(path)) ?? []).filter { $0 < first }, contents)
+            }
         } catch {
             // This includes a missing segment that a start needs.
             findings.append(Finding(.error, directory, "\(error)", recovery: "the database"))
@@ -313,6 +322,18 @@ struct LogCheck {
                 disk: disk, directory: path, from: nil, retention: .withoutData)
         else { return false }
         return failure == nil && !contents.entries.isEmpty && !contents.beginsWithRestoredSnapshot
+    }
+
+    /// An interrupted purge leaves only old entries before its gap.
+    private mutating func checkUnusedSegments(_ names: [String], _ contents: WALContents) {
+        for name in names.compactMap({ SegmentName($0) }) where name.firstIndex > contents.lastIndex {
+            isComplete = false
+            findings.append(
+                Finding(
+                    .error, "\(directory)/\(name)", "the segment precedes a gap, but begins after the end of the log",
+                    recovery: "possibly all data, if you move the segments after the gap away; do not start before that"
+                ))
+        }
     }
 
     private mutating func reportTornEnd(_ contents: WALContents) {

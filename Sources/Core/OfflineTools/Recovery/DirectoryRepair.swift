@@ -53,7 +53,7 @@ package struct DirectoryRepair {
         let result = try DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: staging.dataDirectory))
         defer { result.close() }
         check.omissions.forEach(result.add)
-        if !check.isSound, check.mayHaveEntries(after: result.log?.contents?.lastIndex ?? .zero) {
+        if check.mayHaveEntries(after: result.log?.contents?.lastIndex ?? .zero) {
             result.add(Self.entriesError)
         }
         // An empty database does not show whether there are other members.
