@@ -52,6 +52,11 @@ class Members:
         _, text, data = self.clients[member].unary(path, encode(request, fields), metadata=(("token", self.tokens[user]),))
         return text, decode(response, data)
 
+    def commit_index(self):
+        """Returns the cluster's commit index. A status alone can lack the entry of a request that another member has just completed."""
+        self.catch_up()
+        return self.send(0, "root", "Maintenance/Status")[1]["raftIndex"]
+
     def states(self):
         """Returns the revision, the keys and the auth revision of each member."""
         found = []
@@ -209,9 +214,9 @@ def test_fields_with_another_wire_type(members):
 def test_names_that_are_not_utf8(members):
     for method, fields in (("RoleAdd", {"name": b"\xff"}), ("UserGrantRole", {"user": b"alice", "role": b"\xc3"}),
                            ("UserAdd", {"name": b"new", "hashedPassword": b"\xff", "options": {"no_password": True}})):
-        before = members.send(0, "root", "Maintenance/Status")[1]["raftIndex"]
+        before = members.commit_index()
         text = members.send(0, "alice", "Auth/" + method, **fields)[0]
-        after = members.send(0, "root", "Maintenance/Status")[1]["raftIndex"]
+        after = members.commit_index()
         error = "invalid UTF-8" if is_since(members.release, "3.7") else DENIED
         check(f"{method} is rejected without an entry", error in text and after == before, f"'{text}', index {before} became {after}")
 
