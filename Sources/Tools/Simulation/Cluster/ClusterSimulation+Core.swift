@@ -75,9 +75,12 @@ extension ClusterSimulation {
 
     private func applyOutage(of index: Int) {
         let host = hosts[index]
-        // A member with a damaged disk stays down, so that the damage is not detected yet.
-        let outage = host.isLost ? .down : Outage.allCases[crashes.below(Outage.allCases.count)]
+        // A member with a damaged disk stays down, so that the damage is not detected yet. One that has never
+        // started has no links that could be cut.
+        let outage = host.isLost || host.id == .none ? .down : Outage.allCases[crashes.below(Outage.allCases.count)]
         trace.add("fate", [now, UInt64(index), outage.rawValue], "\(host.name) is \(outage)")
+        // The end of a bootstrap would start the member.
+        starters.removeAll { $0.host === host }
         switch outage {
         case .down:
             if host.isUp { end(index, host.isLost ? .keepAll : crashPolicy()) }

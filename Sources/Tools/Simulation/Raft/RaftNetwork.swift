@@ -56,6 +56,9 @@ struct RaftNetwork {
         links = Array(repeating: Link(), count: memberCount * memberCount)
     }
 
+    /// The entries of all messages in flight, except those that a link holds back.
+    var entries: [RaftEntry] { packets.flatMap(\.message.entries) }
+
     func link(from: Int, to: Int) -> Int { from * memberCount + to }
 
     mutating func put(_ message: RaftMessage, link: Int) -> Int {

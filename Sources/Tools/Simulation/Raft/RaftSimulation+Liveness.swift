@@ -85,6 +85,14 @@ extension RaftSimulation {
         return Array(hosts.indices)
     }
 
+    /// The results of uncommitted changes. The core can still receive them from other members, or from the network.
+    private var proposedConfigurations: [ConfState] {
+        (hosts.flatMap { $0.isDown ? $0.disk.entries[...] : $0.allEntries } + network.entries)
+            .filter { $0.type != .normal && LogIndex($0.index) > checker.committedIndex }
+            .compactMap { ConfChangeV2(type: $0.type, data: $0.data) }
+            .compactMap { try? checker.configuration.applying($0) }
+    }
+
     private func isCore(_ part: [Int]) -> Bool {
         let ids = part.map { hosts[$0].id.rawValue }
         func hasQuorum(_ configuration: ConfState) -> Bool {
@@ -92,7 +100,7 @@ extension RaftSimulation {
                 voters.isEmpty || voters.count(where: ids.contains) > voters.count / 2
             }
         }
-        guard hasQuorum(checker.configuration) else { return false }
+        guard hasQuorum(checker.configuration), proposedConfigurations.allSatisfy(hasQuorum) else { return false }
         return part.allSatisfy { position in
             let host = hosts[position]
             var store = host.isDown ? host.disk.store : host.store
