@@ -134,7 +134,7 @@ import Testing
         let copy = try #require(disk.contents(of: segments[0]))
         disk.place(copy, at: "/data/member/wal/0000000000000099-0000000000000000.wal")
         disk.lose("/data/member/snap/db")
-        #expect(try DirectoryCheckTests.check(disk).text.contains("begins after the end of the log"))
+        #expect(try DirectoryCheckTests.check(disk).text.contains("move the segments after the gap away"))
         _ = try repaired(disk, losesEntries: true)
     }
 

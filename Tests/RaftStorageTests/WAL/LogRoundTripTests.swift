@@ -124,6 +124,25 @@ import Testing
         #expect(try WALReader.validSnapshots(disk: disk, directory: directory) == [])
     }
 
+    /// With two entries, the copy hides only the end of its original.
+    @Test(arguments: [2, 20] as [UInt64]) func aCopyWithALaterSequenceNumberHidesNoEntries(count: UInt64) throws {
+        let disk = makeDisk()
+        let writer = try makeLog(disk, segmentByteCount: 512)
+        var copy: Bytes?
+        for index in 1...count {
+            try writer.append(state: hardState(term: 1, commit: index), entries: [entry(index, term: 1, [1, 2, 3])])
+            try writer.sync()
+            if index == 1 { copy = disk.contents(of: try segmentPaths(disk)[0]) }
+        }
+        writer.close()
+        let last = try #require(try segmentPaths(disk).last)
+        let name = "0000000000000099-0000000000000000.wal"
+        disk.place(try #require(copy), at: "\(directory)/\(name)")
+        let error = WALError.outOfOrder(segment: name, hidden: String(last.suffix(name.count)))
+        #expect(throws: error) { try WALReader.validSnapshots(disk: disk, directory: directory) }
+        #expect(throws: error) { try WALReader.readToAppend(disk: disk, directory: directory) }
+    }
+
     @Test func onlyRecordedSnapshotsAreAccepted() throws {
         let disk = makeDisk()
         let writer = try makeLog(disk)

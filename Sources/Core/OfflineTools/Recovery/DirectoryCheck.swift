@@ -276,8 +276,7 @@ struct LogCheck {
     init(disk: any Disk, path: String, directory: String, appliedIndex: LogIndex?) {
         self.directory = directory
         do throws(WALError) {
-            let problems = try WALReader.problems(disk: disk, directory: path)
-            for problem in problems { report(problem) }
+            for problem in try WALReader.problems(disk: disk, directory: path) { report(problem) }
             let recorded = try WALReader.readableSnapshots(disk: disk, directory: path)
             snapshots = recorded.snapshots
             // Like a start: the database can be older than the last record.
@@ -292,9 +291,6 @@ struct LogCheck {
                 report(failure)
             }
             if contents.end.isTorn { reportTornEnd(contents) }
-            if isComplete, case .notContiguous(let first)? = problems.first {
-                checkUnusedSegments(((try? disk.list(path)) ?? []).filter { $0 < first }, contents)
-            }
         } catch {
             // This includes a missing segment that a start needs.
             findings.append(Finding(.error, directory, "\(error)", recovery: "the database"))
@@ -324,18 +320,6 @@ struct LogCheck {
         return failure == nil && !contents.entries.isEmpty && !contents.beginsWithRestoredSnapshot
     }
 
-    /// An interrupted purge leaves only old entries before its gap.
-    private mutating func checkUnusedSegments(_ names: [String], _ contents: WALContents) {
-        for name in names.compactMap({ SegmentName($0) }) where name.firstIndex > contents.lastIndex {
-            isComplete = false
-            findings.append(
-                Finding(
-                    .error, "\(directory)/\(name)", "the segment precedes a gap, but begins after the end of the log",
-                    recovery: "possibly all data, if you move the segments after the gap away; do not start before that"
-                ))
-        }
-    }
-
     private mutating func reportTornEnd(_ contents: WALContents) {
         findings.append(
             Finding(
@@ -354,6 +338,10 @@ struct LogCheck {
                 Finding(
                     .warning, "\(directory)/\(segment)", "the segment before this one is missing",
                     recovery: "older segments are not used")
+            case .outOfOrder:
+                Finding(
+                    .error, directory, "\(error)",
+                    recovery: "possibly all data, if you move the segments after the gap away")
             default: Finding(.error, directory, "\(error)", recovery: "the database")
             }
         findings.append(finding)

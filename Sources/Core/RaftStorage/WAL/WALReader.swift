@@ -45,7 +45,7 @@ package enum WALReader {
         try checkContiguous(names[first...])
         let (contents, failure) = try readSegments(
             names[first...], disk: disk, directory: directory, from: start, access: access, retention: retention)
-        if let failure { return (contents, failure) }
+        if let failure = orderError(in: names) ?? failure { return (contents, failure) }
         guard contents.snapshots.contains(where: { $0.index == start.index && $0.term == start.term }),
             !contents.completedSnapshots.contains(where: { $0.index == start.index && $0.term != start.term })
         else { return (contents, .snapshotNotFound(index: start.index, term: start.term)) }
@@ -87,7 +87,8 @@ package enum WALReader {
         let firstIndex = used.map(\.firstIndex.rawValue).min() ?? 0
         let canStart = contents.completedSnapshots.contains { $0.index >= firstIndex }
         let records = canStart ? contents.completedSnapshots : contents.snapshots
-        return (records.filter { $0.index <= contents.hardState.commit }.sorted { $0.index < $1.index }, failure)
+        let committed = records.filter { $0.index <= contents.hardState.commit }.sorted { $0.index < $1.index }
+        return (committed, orderError(in: names) ?? failure)
     }
 
     /// Returns the segments after the last gap. A purge that was interrupted by a crash may leave segments before it,
@@ -97,6 +98,16 @@ package enum WALReader {
         var first = names.count - 1
         while first > 0, last.sequence - names[first - 1].sequence == UInt64(names.count - first) { first -= 1 }
         return names[first...]
+    }
+
+    /// Returns an error if a segment before the last gap may contain the newest entries, for example because a copy of
+    /// an old segment has a later sequence number.
+    private static func orderError(in names: [SegmentName]) -> WALError? {
+        let used = contiguousEnd(of: names)
+        guard let first = used.first,
+            let hidden = names[..<used.startIndex].last(where: { $0.firstIndex >= first.firstIndex })
+        else { return nil }
+        return .outOfOrder(segment: first.description, hidden: hidden.description)
     }
 
     /// Returns the segments in a directory by sequence number and ignores other files.
