@@ -106,6 +106,16 @@ import Testing
         #expect(lines.count { $0 == "GET /version HTTP/1.1" } == 1)
     }
 
+    @Test func aStopEndsARequestWithManyURLs() throws {
+        let urls = Array(repeating: url, count: 20_000)
+        client.transport.send(PeerRequest(number: 1, to: MemberID(0xA2), peerURLs: urls, kind: .version))
+        let connection = try #require(listener.accept())
+        #expect(connection.message(withinMilliseconds: 3000) != nil)
+        client.stop()
+        #expect(client.wait { client.count { if case .responded(1, .failure) = $0 { true } else { false } } == 1 })
+        #expect(connection.isClosed())
+    }
+
     @Test func unusableConnectionsAreNotReused() throws {
         send(1)
         let first = try #require(listener.accept())

@@ -35,7 +35,8 @@ enum PeerRequests {
         _ request: PeerRequest, _ httpRequest: HTTPClientRequest, _ endpoints: ArraySlice<HTTPEndpoint>, _ hub: PeerHub,
         lastError: String
     ) {
-        guard let endpoint = endpoints.first else {
+        // After a stop, each attempt would fail at once, and the calls for many URLs would overflow the stack.
+        guard let endpoint = endpoints.first, !hub.isStopped else {
             hub.sink(.responded(request.number, .failure(.unreachable(lastError))))
             return
         }
