@@ -125,7 +125,8 @@ import Testing
     ])
     func aLaterSnapshotShowsMissingEntriesInASoundDirectory(name: String) throws {
         disk.place([1], at: "/data/member/snap/\(name)")
-        #expect(try DirectoryCheckTests.check(disk).errorCount == 0)
+        let report = try DirectoryCheckTests.check(disk)
+        #expect(report.errorCount == 0 && report.text.contains("the log ends before the newest snapshot"))
         _ = try repaired(losesEntries: true)
     }
 
@@ -135,7 +136,29 @@ import Testing
         disk.place(copy, at: "/data/member/wal/0000000000000099-0000000000000000.wal")
         disk.lose("/data/member/snap/db")
         #expect(try DirectoryCheckTests.check(disk).text.contains("move the segments after the gap away"))
-        _ = try repaired(disk, losesEntries: true)
+        #expect(throws: RecoveryError.self) { _ = try repaired(disk) }
+    }
+
+    /// The copy has the sequence number of the last segment, the next one, or one after a gap.
+    @Test(arguments: [false, true], 0...2 as ClosedRange<UInt64>)
+    func noCopyOfASegmentCausesAnUnreportedLoss(hasDatabase: Bool, distance: UInt64) throws {
+        let (original, segments) = try unpurgedLog(snapshotEntryCount: hasDatabase ? 40 : 1000)
+        let lastIndex = try WALReader.read(disk: original, directory: "/data/member/wal").lastIndex
+        let names = original.names(in: "/data/member/wal").compactMap { SegmentName($0) }
+        for source in [0, names.count - 2] {
+            for index in [.zero, names[names.count - 2].firstIndex, lastIndex] {
+                let disk = SampleMember.stoppedDisk(original)
+                let name = SegmentName(sequence: UInt64(names.count - 1) + distance, firstIndex: index)
+                disk.place(try #require(disk.contents(of: segments[source])), at: "/data/member/wal/\(name)")
+                if !hasDatabase { disk.lose("/data/member/snap/db") }
+                let check = try DirectoryCheck(disk: disk, files: MemberFiles(dataDirectory: "/data"))
+                defer { check.close() }
+                guard (try? DirectoryRepair(of: check, to: "/new").run())?.errorCount == 0 else { continue }
+                let start = try WALReader.validSnapshots(disk: disk, directory: "/new/member/wal").last
+                let log = try WALReader.read(disk: disk, directory: "/new/member/wal", from: start)
+                #expect(log.lastIndex == lastIndex, "segment \(source) as \(name)")
+            }
+        }
     }
 
     @Test func aDatabaseWithoutALogMustBeRestored() throws {

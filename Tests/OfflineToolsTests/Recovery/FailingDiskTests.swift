@@ -117,7 +117,9 @@ import Testing
         let disk = try disk(needing: .endOfPurgedLog)
         let received = "/data/member/snap/\(SnapshotName.database(index: LogIndex(index)))"
         disk.place([1], at: received)
-        #expect(try DirectoryCheckTests.check(disk).findings.map(\.recovery) == ["the next start removes it"])
+        let findings = try DirectoryCheckTests.check(disk).findings
+        #expect(findings.count { $0.recovery == "the next start removes it" } == 1)
+        #expect(findings.map(\.severity) == (index > 1 ? [.warning, .warning] : [.warning]))
         disk.replace(with: Bytes(repeating: 0, count: 512), at: 1024, of: try #require(segments(on: disk).first))
         #expect(try repair(disk).findings.contains { $0.severity == .error && $0.file == received } == (index > 1))
     }

@@ -189,8 +189,11 @@ import Testing
         let file = "member/snap/\(SnapshotName(term: Term(1), index: LogIndex(5)))"
         disk.place(try #require(disk.contents(of: "/data/member/snap/\(directory.snapshotName)")), at: "/data/\(file)")
         let findings = try directory.findings()
-        #expect(findings.map(\.problem) == ["the file contains the snapshot at entry 1, term 1"])
-        #expect(findings.first?.file == file && findings.first?.severity == .warning)
+        let problems = [
+            "the file contains the snapshot at entry 1, term 1", "the log ends before the newest snapshot, at entry 1",
+        ]
+        #expect(findings.map(\.problem) == problems)
+        #expect(findings.first?.file == file && findings.allSatisfy { $0.severity == .warning })
     }
 
     @Test func keysOfTheV2APIAreAnError() throws {

@@ -83,15 +83,19 @@ package final class DirectoryCheck {
 
     /// Returns whether the files suggest committed entries after an index.
     func mayHaveEntries(after index: LogIndex) -> Bool {
-        guard let log, log.isComplete, let contents = log.contents else { return true }
+        // An error before the part that a start reads can mean that this part is not the newest.
+        guard let log, log.isSound, let contents = log.contents else { return true }
         for mismatch in database.map(log.mismatches) ?? [] {
             switch mismatch {
             case .endsEarlier, .outdatedEntry, .noMemberID: return true
             case .startsLater, .restoredDataMissing, .otherCluster, .interruptedForce: break
             }
         }
-        return max(LogIndex(contents.hardState.commit), snapshots?.newestIndex ?? .zero, receivedIndex) > index
+        return max(LogIndex(contents.hardState.commit), snapshotIndex) > index
     }
+
+    /// The greatest index in the name of a snapshot or of a received file.
+    private var snapshotIndex: LogIndex { max(snapshots?.newestIndex ?? .zero, receivedIndex) }
 
     static let diskAdvice = "remove the cause, or copy the directory to another disk, and try again"
 
@@ -189,6 +193,12 @@ package final class DirectoryCheck {
                 [.restoredDataMissing, .otherCluster].contains(mismatch) ? "nothing" : "the state of the database"
             add(Finding(.error, file, mismatch.description, recovery: recovery))
         }
+        if isSound, let contents = log.contents, snapshotIndex > contents.lastIndex {
+            add(
+                Finding(
+                    .warning, directory, "the log ends before the newest snapshot, at entry \(contents.lastIndex)",
+                    recovery: "all data if the member was receiving this snapshot; otherwise the log has lost its end"))
+        }
         if store.appliedTerm == .zero, store.appliedIndex > .zero {
             add(
                 Finding(
@@ -272,6 +282,9 @@ struct LogCheck {
     /// True if the log after `start` has no error.
     private(set) var isComplete = false
 
+    /// True if the whole log has no error.
+    var isSound: Bool { findings.allSatisfy { $0.severity == .warning } }
+
     /// - Parameter appliedIndex: Index of the last entry in the database; nil if it is unknown.
     init(disk: any Disk, path: String, directory: String, appliedIndex: LogIndex?) {
         self.directory = directory
@@ -287,15 +300,13 @@ struct LogCheck {
             self.contents = contents
             isComplete = failure == nil
             // `problems` has already found damaged records, with a more precise position.
-            if let failure = recorded.failure ?? failure, findings.allSatisfy({ $0.severity == .warning }) {
-                report(failure)
-            }
+            if let failure = recorded.failure ?? failure, isSound { report(failure) }
             if contents.end.isTorn { reportTornEnd(contents) }
         } catch {
             // This includes a missing segment that a start needs.
             findings.append(Finding(.error, directory, "\(error)", recovery: "the database"))
         }
-        assertAlways(isComplete || findings.contains { $0.severity == .error }, "an incomplete log has an error")
+        assertAlways(isComplete || !isSound, "an incomplete log has an error")
     }
 
     /// Returns the term of an entry after `start`, or of `start` itself; nil for other entries.
