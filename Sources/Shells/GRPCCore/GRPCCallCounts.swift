@@ -85,20 +85,30 @@ package struct GRPCCallCounts: Sendable {
 /// Statistics of calls. A call that is rejected before it counts as started does not count as ended either.
 extension GRPCServer {
     /// Counts a call as started, once its method and its first message are valid or its stream is open.
+    ///
+    /// - Parameter requestByteCount: Length of the call's only request; nil for a stream of requests.
     @inline(__always)
-    func countStart(slot: Int) {
+    func countStart(slot: Int, requestByteCount: Int? = nil) {
         slots[slot].flags.insert(.isCounted)
-        lockedCounts.withLock { $0.started(slots[slot].registration) }
+        let method = slots[slot].registration
+        lockedCounts.withLock { counts in
+            counts.started(method)
+            if let requestByteCount { counts.received(method, byteCount: requestByteCount) }
+        }
         if settings.measuresHandling { slots[slot].startTime = martlet_monotonic_now() }
     }
 
     /// Counts a call as ended with a status.
+    ///
+    /// - Parameter responseByteCount: Length of the response to a unary call; nil if there is none.
     @inline(__always)
-    func countEnd(slot: Int, status: Int32) {
-        guard slots[slot].flags.contains(.isCounted) else { return }
-        slots[slot].flags.remove(.isCounted)
+    func countEnd(slot: Int, status: Int32, responseByteCount: Int? = nil) {
+        guard slots[slot].flags.remove(.isCounted) != nil else { return }
         let method = slots[slot].registration
-        lockedCounts.withLock { $0.ended(method, status: status) }
+        lockedCounts.withLock { counts in
+            if let responseByteCount { counts.sent(method, byteCount: responseByteCount) }
+            counts.ended(method, status: status)
+        }
         if settings.measuresHandling {
             lockedCounts.withLock { $0.took(method, nanoseconds: martlet_monotonic_now() &- slots[slot].startTime) }
         }

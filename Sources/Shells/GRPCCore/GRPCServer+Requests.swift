@@ -66,8 +66,7 @@ extension GRPCServer {
             return
         }
         let outcome = received.withMessage(limit: settings.http2.maxMessageByteCount) { message in
-            countStart(slot: slot)
-            lockedCounts.withLock { $0.received(slots[slot].registration, byteCount: message.byteCount) }
+            countStart(slot: slot, requestByteCount: message.byteCount)
             switch (method.target, method.kind) {
             case (.handler(let index), .unary): handler.unaryCall(call, method: index, message: message)
             case (.handler(let index), _): handler.serverStreamCall(call, method: index, message: message)

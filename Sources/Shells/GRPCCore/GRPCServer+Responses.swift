@@ -133,8 +133,7 @@ extension GRPCServer {
         )
         unsafe slots[slot].storage.pointee.status = GRPC_STATUS_OK
         slots[slot].phase = .finishing
-        lockedCounts.withLock { $0.sent(slots[slot].registration, byteCount: byteCount) }
-        countEnd(slot: slot, status: StatusCode.ok.rawValue)
+        countEnd(slot: slot, status: StatusCode.ok.rawValue, responseByteCount: byteCount)
         var operations = MARTLET_SEND_INITIAL_METADATA | MARTLET_SEND_MESSAGE | MARTLET_SEND_STATUS
         if !slots[slot].flags.contains(.closeWatched) { operations |= MARTLET_RECEIVE_CLOSE }
         start(operations, slot: slot, event: .finish)
