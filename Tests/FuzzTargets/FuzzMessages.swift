@@ -1,4 +1,5 @@
 internal import EtcdMessages
+internal import Node
 internal import Primitives
 
 /// Shared by all inputs, as in the server.
@@ -12,6 +13,19 @@ func fuzzMessages(_ data: Bytes) {
     check(type, Bytes(data[1...]))
     checkFlatTxn(of: Bytes(data[1...]))
     checkFieldCount(of: Bytes(data[1...]))
+    checkProposal(of: Bytes(data[1...]), .put, RaftOperation.put)
+    checkProposal(of: Bytes(data[1...]), .deleteRange, RaftOperation.deleteRange)
+    checkProposal(of: Bytes(data[1...]), .txn, RaftOperation.txn)
+}
+
+/// A leader applies a client's request as it has decoded it. All other members must find the same one in the entry.
+private func checkProposal<Request: EtcdMessage>(
+    of bytes: Bytes, _ field: Proposal.Field, _ operation: (Request) -> RaftOperation
+) {
+    guard let request = try? Request(decoding: bytes) else { return }
+    let entry = ProposalEncoder.entry(field: field.rawValue, payload: request.encoded(), header: RequestHeader())
+    let logged = try? InternalRaftRequest(decoding: entry)
+    assertAlways(logged?.operation == operation(request), "an entry contains the proposed operation")
 }
 
 /// A leader decodes only those waiting entries in which it has counted a revocation, field 9.

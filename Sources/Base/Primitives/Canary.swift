@@ -85,6 +85,8 @@
     case staleIndexTrusted
     /// Only the member that sends the response executes the failure branch of a transaction (rule 4).
     case applyDependsOnRequester
+    /// A former leader applies its own request in place of the entry that has replaced it (rule 4).
+    case replacedRequestsApplied
 
     // MARK: Reads
 

@@ -105,6 +105,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case nodeBecameLeaderDuringRequest
     /// A proposal waited for a leader.
     case nodeProposalHeld
+    /// Another leader's entry replaced an entry whose decoded request this member had kept.
+    case nodeAppendedRequestReplaced
     /// A client waited until a compaction was committed to the backend.
     case nodeCompactionWaited
     /// A backlog of compactions was advanced between two entries.

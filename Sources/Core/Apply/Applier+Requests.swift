@@ -27,7 +27,7 @@ extension Applier {
     }
 
     /// - Parameter deepTxn: The transaction to execute instead of the request's, which then serves only the checks.
-    private func apply(
+    func apply(
         _ request: LoggedRequest, deepTxn: FlatTxn? = nil, index: LogIndex, records: (UInt64) -> RecordAllowance
     ) throws(ApplyError) -> ApplyOutcome {
         var outcome = ApplyOutcome(requestID: request.id)
@@ -223,10 +223,17 @@ extension Applier {
 }
 
 /// The contents of an `InternalRaftRequest`, which has a field for each kind of operation and is expensive to copy.
-struct LoggedRequest {
+package struct LoggedRequest {
     let id: UInt64
     let credentials: Credentials
     let operation: RaftOperation?
+
+    /// Creates the request of an entry that consists of a header and an operation.
+    package init(_ operation: RaftOperation, header: RequestHeader) {
+        id = header.id
+        credentials = Credentials(header)
+        self.operation = operation
+    }
 
     init(_ request: borrowing InternalRaftRequest) {
         id = request.id != 0 ? request.id : request.header?.id ?? 0

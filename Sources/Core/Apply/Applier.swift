@@ -63,16 +63,25 @@ package final class Applier {
     /// Ignores an entry whose effects are already in the store. This is safe because the state in memory, including the
     /// members, was read from the store, too.
     ///
-    /// - Parameter records: Returns the room for records in the response to the request with an ID. They could be many
-    ///   times as large as the store. The effects of the entry do not depend on it.
-    package func apply(_ entry: RaftEntry, records: (UInt64) -> RecordAllowance) throws(ApplyError) -> ApplyOutcome {
+    /// - Parameters:
+    ///   - request: The request that the entry's data encodes; nil to decode the data.
+    ///   - records: Returns the room for records in the response to the request with an ID. They could be many times as
+    ///     large as the store. The effects of the entry do not depend on it.
+    package func apply(
+        _ entry: RaftEntry, request: LoggedRequest? = nil, records: (UInt64) -> RecordAllowance
+    ) throws(ApplyError) -> ApplyOutcome {
         let index = LogIndex(entry.index)
         guard index > store.appliedIndex else { return ApplyOutcome() }
         let revision = mvcc.currentRevision
         let lateLearnerCount = cluster.lateLearners.count
         var outcome =
             switch entry.type {
-            case .normal: try applyNormal(entry.data ?? [], index: index, records: records)
+            case .normal:
+                if let request {
+                    try apply(request, index: index, records: records)
+                } else {
+                    try applyNormal(entry.data ?? [], index: index, records: records)
+                }
             case .confChange: applyConfChange(entry.data ?? [])
             case .confChangeV2: applyConfChangeV2(entry.data ?? [])
             default: ApplyOutcome(result: .failure(.malformedEntry("an entry of unknown type")))

@@ -45,7 +45,7 @@ package final class ClientProposals: Component {
         guard proposal.payload.count <= state.settings.maxRequestByteCount,
             mayDeleteTooManyKeys(operation, sender) || rejection(of: operation, proposal, sender) != nil
                 || mayHaveTooLargeChanges(operation)
-        else { return proposals.propose(proposal, from: sender, token) }
+        else { return proposals.propose(proposal, of: operation, from: sender, token) }
         guard waitingByteCount < Self.maxWaitingByteCount else { return state.reject(token, .tooManyRequests) }
         // This member may be behind: another one may have disarmed the alarm, granted the permission or changed keys.
         let byteCount = Self.memoryByteCount(of: operation, proposal)
@@ -56,7 +56,7 @@ package final class ClientProposals: Component {
             endWait(of: token)
             if case .failure(let failure) = result { return state.reject(token, failure.etcdError) }
             guard let error = rejection(of: operation, proposal, sender) else {
-                return proposals.propose(proposal, from: sender, token)
+                return proposals.propose(proposal, of: operation, from: sender, token)
             }
             state.reject(token, error)
         }

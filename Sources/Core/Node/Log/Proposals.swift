@@ -34,6 +34,7 @@ package final class Proposals: Component {
     private let state: NodeState
     private let leadership: Leadership
     private var pending = PendingProposals()
+    private var appended = AppendedRequests()
     private var held: [Held] = []
     private var heldByteCount = 0
 
@@ -63,11 +64,15 @@ package final class Proposals: Component {
     /// Proposes a client's change.
     ///
     /// - Parameters:
+    ///   - operation: The operation that the proposal encodes, if the caller has it.
     ///   - sender: The client, whose permissions are checked when the entry is applied.
     ///   - token: Identifies the client's request. It receives a response when the change is applied or rejected.
-    package func propose(_ proposal: Proposal, from sender: Sender = .anonymous, _ token: RequestToken) {
+    package func propose(
+        _ proposal: Proposal, of operation: RaftOperation? = nil, from sender: Sender = .anonymous,
+        _ token: RequestToken
+    ) {
         do throws(EtcdError) {
-            try propose(proposal, from: sender, waiter: .client(token))
+            try propose(proposal, of: operation, from: sender, waiter: .client(token))
         } catch {
             state.reject(token, error)
         }
@@ -122,7 +127,9 @@ package final class Proposals: Component {
         }
     }
 
-    private func propose(_ proposal: Proposal, from sender: Sender, waiter: Waiter) throws(EtcdError) {
+    private func propose(
+        _ proposal: Proposal, of operation: RaftOperation? = nil, from sender: Sender, waiter: Waiter
+    ) throws(EtcdError) {
         let unappliedCount = state.raft.log.committedIndex.rawValue - state.raft.log.appliedIndex.rawValue
         guard unappliedCount <= state.settings.maxApplyLag || proposal.isCleanup else {
             reached(.nodeTooManyRequests)
@@ -138,7 +145,9 @@ package final class Proposals: Component {
         let pool = PendingProposals.Pool(proposal, waiter)
         try checkRoom(in: pool, forByteCount: data.count)
         do throws(Raft.ProposalError) {
-            _ = try state.raft.propose(type: .normal, data: data)
+            if let index = try state.raft.propose(type: .normal, data: data), let operation {
+                appended.append(operation, header: header, data: data, at: index)
+            }
         } catch {
             try hold(header.id, data, error)
         }
@@ -201,6 +210,9 @@ package final class Proposals: Component {
     }
 
     // MARK: Results
+
+    /// Returns the request of the next committed entry if this member has kept it; nil if the entry must be decoded.
+    func takeRequest(of entry: RaftEntry) -> LoggedRequest? { appended.take(for: entry) }
 
     /// Returns the room for records in the response to a proposal.
     func recordAllowance(_ requestID: UInt64) -> RecordAllowance {

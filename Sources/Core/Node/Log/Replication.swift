@@ -163,7 +163,8 @@ final class Replication: Component {
 
     private func apply(_ entry: RaftEntry, start: UInt64) throws(ApplyError) {
         let revision = state.mvcc.currentRevision
-        let outcome = try state.applier.apply(entry, records: proposals.recordAllowance)
+        let request = proposals.takeRequest(of: entry)
+        let outcome = try state.applier.apply(entry, request: request, records: proposals.recordAllowance)
         measure(outcome, of: entry, since: start)
         if state.mvcc.currentRevision > revision { watches.publishChanges() }
         backups?.applied(entry, hasChanges: state.mvcc.currentRevision > revision)
