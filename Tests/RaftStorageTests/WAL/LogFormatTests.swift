@@ -69,7 +69,7 @@ import Testing
 
     @Test(arguments: [
         "0000000000000000-0000000000000000.wal", "00000000000000ff-00000000000186a1.wal",
-        "fffffffffffffffe-ffffffffffffffff.wal",
+        "fffffffffffffffe-ffffffffffffffff.wal", "000000000000000A-0000000000000000.wal", "0-0.wal",
     ])
     func segmentNamesRoundTrip(_ name: String) {
         #expect(SegmentName(name)?.description == name)
@@ -78,8 +78,8 @@ import Testing
     @Test(arguments: [
         "", "0.tmp", "0000000000000000-0000000000000000.wal.broken", "0000000000000000-0000000000000000.WAL",
         "0000000000000000-000000000000000g.wal", "0000000000000000_0000000000000000.wal",
-        "000000000000000A-0000000000000000.wal", "+000000000000000-0000000000000000.wal",
-        "ffffffffffffffff-0000000000000000.wal", "0-0.wal", "00000000000000000-000000000000000.wal",
+        "+000000000000000-0000000000000000.wal", "-0.wal", "0-.wal", "0--0.wal", "0-0-0.wal", ".wal",
+        "ffffffffffffffff-0000000000000000.wal", "00000000000000000-000000000000000.wal",
     ])
     func invalidSegmentNamesAreRejected(_ name: String) {
         #expect(SegmentName(name) == nil)

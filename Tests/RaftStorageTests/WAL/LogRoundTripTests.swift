@@ -112,7 +112,7 @@ import Testing
         }
         writer.close()
         disk.place([1, 2, 3], at: "\(directory)/notes.txt")
-        disk.place([1, 2, 3], at: "\(directory)/00000000000000ff-1.wal")
+        disk.place([1, 2, 3], at: "\(directory)/00000000000000ff-copy.wal")
         #expect(try WALReader.read(disk: disk, directory: directory).entries.count == 20)
         let paths = try segmentPaths(disk)
         try #require(paths.count >= 3)
@@ -294,6 +294,24 @@ import Testing
         writer.close()
         #expect(!isLocked())
         #expect(throws: WALError.stopped("it was closed")) { try writer.sync() }
+    }
+
+    /// The short name of the second segment sorts after all other names.
+    @Test(arguments: [false, true]) func aSegmentWithAShortNameIsRead(isLast: Bool) throws {
+        let disk = makeDisk()
+        let writer = try makeLog(disk, segmentByteCount: 512)
+        for index in 1...40 as ClosedRange<UInt64> {
+            try writer.append(state: hardState(term: 1, commit: index), entries: [entry(index, term: 1, [1, 2, 3])])
+            try writer.sync()
+        }
+        writer.close()
+        let paths = try segmentPaths(disk)
+        let path = paths[isLast ? paths.count - 1 : 1]
+        let name = try #require(SegmentName(String(path.suffix(37))))
+        let numbers = [name.sequence, name.firstIndex.rawValue].map { String($0, radix: 16, uppercase: true) }
+        try disk.rename(path, to: "\(directory)/\(numbers.joined(separator: "-")).wal")
+        let (contents, _) = try reopenLog(disk)
+        #expect(contents.entries.count == 40 && contents.end.segment.sequence == UInt64(paths.count - 1))
     }
 
     @Test func releasedSegmentsAreRemovedOldestFirst() throws {

@@ -146,23 +146,31 @@ func onDisk<Result>(_ body: () throws(DiskError) -> Result) throws(WALError) -> 
 ///
 /// (etcd v3.6 `server/storage/wal/util.go`.)
 package struct SegmentName: Equatable, Sendable, CustomStringConvertible {
-    package var sequence: UInt64
-    package var firstIndex: LogIndex
+    package let sequence: UInt64
+    package let firstIndex: LogIndex
+    /// The name of the file.
+    package let description: String
 
     package init(sequence: UInt64, firstIndex: LogIndex) {
         self.sequence = sequence
         self.firstIndex = firstIndex
+        description = "\(sequence.fixedHexadecimal)-\(firstIndex.rawValue.fixedHexadecimal).wal"
     }
 
     /// Parses a file name. Returns nil if it is not a segment name, or if its sequence number has no successor.
+    ///
+    /// etcd also reads a segment whose numbers have fewer digits or capital letters.
     package init?(_ name: String) {
-        let bytes = Bytes(text: name)
-        guard bytes.count == 37, bytes[16] == UInt8(ascii: "-"), name.utf8.suffix(4).elementsEqual(".wal".utf8),
-            let sequence = UInt64(fixedHexadecimal: bytes[0..<16]), sequence < UInt64.max,
-            let firstIndex = UInt64(fixedHexadecimal: bytes[17..<33])
+        func number(_ digits: ArraySlice<UInt8>) -> UInt64? {
+            guard digits.count <= 16, digits.first != UInt8(ascii: "+") else { return nil }
+            return UInt64(String(decoding: digits, as: UTF8.self), radix: 16)
+        }
+        let parts = Bytes(text: name).dropLast(4).split(separator: UInt8(ascii: "-"), omittingEmptySubsequences: false)
+        guard name.utf8.suffix(4).elementsEqual(".wal".utf8), parts.count == 2, let sequence = number(parts[0]),
+            sequence < UInt64.max, let firstIndex = number(parts[1])
         else { return nil }
-        self.init(sequence: sequence, firstIndex: LogIndex(firstIndex))
+        self.sequence = sequence
+        self.firstIndex = LogIndex(firstIndex)
+        description = name
     }
-
-    package var description: String { "\(sequence.fixedHexadecimal)-\(firstIndex.rawValue.fixedHexadecimal).wal" }
 }

@@ -113,6 +113,7 @@ package enum WALReader {
     /// Returns the segments in a directory by sequence number and ignores other files.
     static func segmentNames(disk: any Disk, directory: String) throws(WALError) -> [SegmentName] {
         try onDisk { () throws(DiskError) in try disk.list(directory) }.compactMap { SegmentName($0) }
+            .sorted { ($0.sequence, $0.firstIndex) < ($1.sequence, $1.firstIndex) }
     }
 
     private static func checkContiguous(_ names: ArraySlice<SegmentName>) throws(WALError) {
