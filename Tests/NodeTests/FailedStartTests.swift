@@ -96,14 +96,18 @@ import Testing
         try failEachOperation(on: disk) { #expect($0.mvcc.currentRevision == snapshot.revision) }
     }
 
-    @Test func theFileOfAnotherSnapshotIsRejected() throws {
+    /// - Parameter isEmpty: False for the intact file of an earlier snapshot.
+    @Test(arguments: [false, true]) func anUnusableReceivedFileDoesNotReplaceTheStore(isEmpty: Bool) throws {
         let (disk, snapshot) = try interruptedInstallation()
-        let path = "/data/member/snap/\(snapshot.index.rawValue.fixedHexadecimal).snap.db"
+        let received = SnapshotName.database(index: snapshot.index)
+        let store = disk.contents(of: TestMember.settings.storePath)
         for name in try disk.list("/data/member/snap") where name.contains(".snap.db") {
             disk.lose("/data/member/snap/\(name)")
         }
-        disk.place(try TestSnapshot(ahead: try source()) { _ in }.bytes, at: path)
-        #expect { try open(disk) } throws: { "\($0)".contains("the file of the snapshot at \(snapshot.index)") }
+        let bytes = isEmpty ? [] : try TestSnapshot(ahead: try source()) { _ in }.bytes
+        disk.place(bytes, at: "/data/member/snap/\(received)")
+        #expect { try open(disk) } throws: { "\($0)".contains("\(received) \(isEmpty ? "is damaged" : "ends at")") }
+        #expect(disk.contents(of: TestMember.settings.storePath) == store)
         #expect(throws: Never.self, "the file is unlocked") { try TestMember.withStore(on: disk) { _ in } }
     }
 

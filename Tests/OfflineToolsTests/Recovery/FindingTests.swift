@@ -95,6 +95,22 @@ import Testing
         #expect(try directory.findings().last?.recovery == "this older database, if you move the received file away")
     }
 
+    @Test func aReceivedDatabaseThatEndsBeforeItsSnapshotIsAnError() throws {
+        let records = try WALReader.validSnapshots(disk: disk, directory: RestoredDirectory.logDirectory)
+        var record = try #require(records.last)
+        var state = HardState()
+        (record.index, state.term, state.commit) = (2, 1, 2)
+        try directory.appendEntries(2...2)
+        try directory.changeLog { log in
+            try log.append(state: state, entries: [])
+            try log.saveSnapshot(record)
+        }
+        let file = "member/snap/\(SnapshotName.database(index: LogIndex(2)))"
+        disk.place(try #require(disk.contents(of: RestoredDirectory.databasePath)), at: "/data/\(file)")
+        let errors = try directory.findings().filter { $0.severity == .error && $0.file == file }
+        #expect(errors.map(\.problem) == ["the file ends before its snapshot, at entry 1"])
+    }
+
     /// Only the file that the next start uses is verified. The other one would be an error.
     @Test(arguments: [false, true]) func aReceivedDatabaseIsVerifiedIfItIsNewer(isNewer: Bool) throws {
         let file = "member/snap/\(SnapshotName.database(index: LogIndex(1)))"

@@ -117,15 +117,12 @@ struct InterruptedInstallation {
             {
                 reached(.nodeInstallationCompletedAtStart)
                 let index = LogIndex(record.index)
+                try checkReceivedFile(of: record)
                 try onSnapshots { () throws(SnapshotError) in
                     try directory.moveDatabase(of: index, at: settings.storePath)
                 }
                 store.close()
                 store = try opening.openStore(settings.storePath)
-                guard store.appliedIndex == index, store.appliedTerm == Term(record.term) else {
-                    throw .inconsistent(
-                        "the file of the snapshot at \(index) contains entries up to \(store.appliedIndex)")
-                }
                 note = "recovered the store from the snapshot at \(index), whose installation was interrupted"
             }
             // Other received files are no longer needed: the leader sends another snapshot.
@@ -135,6 +132,24 @@ struct InterruptedInstallation {
         } catch {
             store.close()
             throw error
+        }
+    }
+
+    /// Verifies that a received file contains the entries of its snapshot, before it replaces a usable store.
+    private func checkReceivedFile(of record: WALSnapshot) throws(NodeError) {
+        let index = LogIndex(record.index)
+        let name = SnapshotName.database(index: index)
+        let store: Store
+        do throws(StoreError) {
+            store = try Store.openReadOnly(disk: disk, path: "\(settings.snapDirectory)/\(name)")
+        } catch {
+            if case .corrupt(let problem) = error { throw .inconsistent("\(name) is damaged: \(problem)") }
+            throw .store(error)
+        }
+        defer { store.close() }
+        // The start compares later entries with the log, as for any store.
+        guard store.appliedIndex > index || store.appliedIndex == index && store.appliedTerm == Term(record.term) else {
+            throw .inconsistent("\(name) ends at entry \(store.appliedIndex) of term \(store.appliedTerm)")
         }
     }
 

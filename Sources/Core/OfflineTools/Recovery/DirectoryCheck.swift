@@ -135,6 +135,12 @@ package final class DirectoryCheck {
             guard isNeeded else { continue }
             replaced = database.take()
             try openDatabase(at: path)
+            if let appliedIndex, appliedIndex < index {
+                add(
+                    Finding(
+                        .error, files.shown(path), "the file ends before its snapshot, at entry \(appliedIndex)",
+                        recovery: "possibly all data, if you move this file away"))
+            }
         }
     }
 
