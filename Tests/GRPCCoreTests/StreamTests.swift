@@ -80,6 +80,7 @@ import Testing
             #expect(server.wait { $0.opened.count == 1 })
             client.cancel(call)
             #expect(server.wait { $0.ended == $0.opened })
+            #expect(server.seen.value.halfClosed.isEmpty, "a handler would end such a stream successfully")
             #expect(client.nextEvent(of: call, timeoutNanoseconds: 10 * second)?.isEnd == true)
         }
     }

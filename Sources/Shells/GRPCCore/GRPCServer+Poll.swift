@@ -129,7 +129,7 @@ extension GRPCServer {
         guard succeeded, let received = takeReceived(slot: slot) else {
             // Either the client sends no more messages, or the call has ended; its close event then follows at once.
             slots[slot].flags.insert(.halfClosed)
-            if succeeded { handler.streamHalfClosed(call) }
+            if succeeded, unsafe slots[slot].storage.pointee.cancelled == 0 { handler.streamHalfClosed(call) }
             return
         }
         let outcome = received.withMessage(limit: settings.http2.maxMessageByteCount) { message in
