@@ -194,17 +194,20 @@ import Watch
         try expect(member, has: snapshot)
         #expect(clones.count > 30)
         var recovered = 0
+        let snapName = "\(snapshot.index.rawValue.fixedHexadecimal).snap"
         for (disk, isSynced) in clones {
             let again = try TestMember.ready(disk: disk, settings: settings)
             let revision = again.node.mvcc.currentRevision
             #expect(revision == snapshot.revision || (revision == before && !isSynced))
             try again.node.store.check()
-            #expect(try again.snapshotFiles().allSatisfy { !$0.contains(".snap.db") })
+            let isKept = try revision == before && again.snapshotFiles().contains { $0.hasSuffix(snapName) }
+            #expect(try again.snapshotFiles().count { $0.contains(".snap.db") } == (isKept ? 1 : 0))
             if revision == before {
                 // The leader sends the snapshot again.
                 again.receive(snapshot)
                 again.settle()
                 try expect(again, has: snapshot)
+                #expect(try again.snapshotFiles().allSatisfy { !$0.contains(".snap.db") })
                 again.node.start()
                 again.pump()
                 again.settle()

@@ -112,6 +112,47 @@ import Testing
         _ = try repaired(disk, losesEntries: isNeeded)
     }
 
+    @Test(arguments: [false, true], [0, 8192])
+    func aBlankOldestSegmentIsAnErrorIfAStartNeedsIt(isNeeded: Bool, byteCount: Int) throws {
+        let (disk, segments) = try unpurgedLog(snapshotEntryCount: isNeeded ? 1000 : 40)
+        let state = try SampleMember(disk: SampleMember.stoppedDisk(disk)).state()
+        disk.place(Bytes(repeating: 0, count: byteCount), at: segments[0])
+        #expect((try? SampleMember(disk: SampleMember.stoppedDisk(disk)).state()) == (isNeeded ? nil : state))
+        let report = try DirectoryCheckTests.check(disk)
+        #expect(report.errorCount == (isNeeded ? 1 : 0))
+        #expect(report.findings.contains { segments[0].hasSuffix($0.file) })
+        _ = try repaired(disk, losesEntries: isNeeded)
+    }
+
+    @Test(arguments: [".bak", ".broken", "~"]) func aRenamedLastSegmentIsReported(suffix: String) throws {
+        let (disk, segments) = try unpurgedLog(snapshotEntryCount: 1000)
+        disk.lose("/data/member/snap/db")
+        let last = try #require(segments.last)
+        let bytes = try #require(disk.contents(of: last))
+        disk.place(bytes, at: last + suffix)
+        #expect(try DirectoryCheckTests.check(disk).text.contains("all entries"), "a copy is harmless")
+        disk.lose(last)
+        let text = try DirectoryCheckTests.check(disk).text
+        #expect(text.contains("\(suffix): the file may be the renamed last segment") && !text.contains("all entries"))
+        _ = try repaired(disk, losesEntries: true)
+    }
+
+    @Test func aFullLastSegmentShowsThatTheNextMayBeLost() throws {
+        var settings = NodeSettings(dataDirectory: "/data")
+        settings.maxRequestByteCount = 64 << 20
+        let member = try SampleMember(settings: settings)
+        try member.put("large", Bytes(repeating: 1, count: settings.logSettings.segmentByteCount))
+        try member.put("last", [1])
+        let disk = SampleMember.stoppedDisk(member.disk)
+        let segments = disk.names(in: "/data/member/wal").filter { $0.hasSuffix(".wal") }
+        try #require(segments.count == 2)
+        for name in ["wal/\(segments[1])"] + disk.names(in: "/data/member/snap").map({ "snap/\($0)" }) {
+            disk.lose("/data/member/\(name)")
+        }
+        #expect(try DirectoryCheckTests.check(disk).text.contains("the last segment is full"))
+        _ = try repaired(disk, losesEntries: true)
+    }
+
     @Test func aLaterSnapFileShowsThatTheLogHasLostItsEnd() throws {
         let (disk, segments) = try unpurgedLog(snapshotEntryCount: 40)
         for path in segments[2...] + ["/data/member/snap/db"] { disk.lose(path) }

@@ -20,6 +20,23 @@ import Testing
         #expect(try disk.exists(received))
     }
 
+    /// The log has recorded this snapshot, and then lost its last segment.
+    @Test func aStartKeepsAReceivedDatabaseWhoseSnapFileExists() throws {
+        let disk = try RestoredDirectory().disk
+        let indexes = [LogIndex(8), LogIndex(9), LogIndex(10)]
+        let names = indexes.map { SnapshotName.database(index: $0) }
+        let snapshots = indexes.prefix(2).map { SnapshotName(term: Term(2), index: $0).description }
+        let copy = names[2] + ".bak"
+        for name in names + [copy] + snapshots {
+            disk.place([1], at: "/data/member/snap/\(name)")
+        }
+        let findings = try DirectoryCheckTests.check(disk).findings
+        let keptPaths: [String] = names.prefix(2).map { "member/snap/\($0)" }
+        #expect(findings.filter { $0.recovery.contains("keeps") }.map(\.file) == keptPaths)
+        try SampleMember(disk: disk).close()
+        #expect(disk.names(in: "/data/member/snap").filter { $0.contains(".snap.db") } == [names[0], names[1], copy])
+    }
+
     @Test func aStartBesideAnotherDatabaseDoesNotWriteToTheLog() throws {
         let directory = try RestoredDirectory()
         try directory.changeDatabase { $0.recordApplied(index: LogIndex(9), term: Term(1)) }

@@ -42,7 +42,7 @@ extension Node {
             throw .disk(error)
         }
         let (store, recovered) = try InterruptedInstallation(disk: disk, settings: settings).openStore()
-        if let recovered { notes.append(recovered) }
+        notes += recovered
         do throws(NodeError) {
             let opening = NodeOpening(disk: disk, settings: settings, store: store)
             return try opening.open(now: now, unixNanoseconds: unixNanoseconds, notes: notes, report)

@@ -86,8 +86,8 @@ extension Store {
 ///
 /// ```
 /// the process ended                                     effect at the next start
-///   before the record was in the log                      the old file is used; the snapshot's file is removed
-///   after that, before the state that commits the record  the same: the record is not valid yet
+///   before the `.snap` file was saved                     the old file is used; the snapshot's file is removed
+///   after that, before the state that commits the record  the old file is used; the snapshot's file is kept
 ///   after that, before the file was renamed               the snapshot's file replaces the old one now
 ///   after that                                            the snapshot's file is already in place
 /// ```
@@ -99,8 +99,8 @@ struct InterruptedInstallation {
     /// Opens the store, and removes temporary files. If the log requires it, the file of a received snapshot replaces
     /// the store's file.
     ///
-    /// - Returns: The store, and a message for the operator.
-    func openStore() throws(NodeError) -> (Store, note: String?) {
+    /// - Returns: The store, and messages for the operator.
+    func openStore() throws(NodeError) -> (Store, notes: [String]) {
         let opening = StoreOpening(disk: disk, settings: settings)
         let directory = SnapshotDirectory(disk: disk, path: settings.snapDirectory)
         var store = try opening.openStore(settings.storePath)
@@ -108,10 +108,10 @@ struct InterruptedInstallation {
             // Until the store is locked, these files can belong to a running member.
             try onSnapshots { () throws(SnapshotError) in try directory.removeLeftovers() }
             let received = try onSnapshots { () throws(SnapshotError) in try directory.databases() }
-            if received.isEmpty { return (store, nil) }
+            if received.isEmpty { return (store, []) }
             // This start fails. The log may return, and need one of the files.
-            if store.appliedIndex > .zero, try !Node.hasLog(disk: disk, settings: settings) { return (store, nil) }
-            var note: String?
+            if store.appliedIndex > .zero, try !Node.hasLog(disk: disk, settings: settings) { return (store, []) }
+            var notes: [String] = []
             if let record = try newestRecord(), record.index > store.appliedIndex.rawValue,
                 received.contains(LogIndex(record.index))
             {
@@ -123,15 +123,30 @@ struct InterruptedInstallation {
                 }
                 store.close()
                 store = try opening.openStore(settings.storePath)
-                note = "recovered the store from the snapshot at \(index), whose installation was interrupted"
+                notes = ["recovered the store from the snapshot at \(index), whose installation was interrupted"]
             }
-            // Other received files are no longer needed: the leader sends another snapshot.
-            if note == nil { reached(.nodeReceivedFileRemovedAtStart) }
-            try onSnapshots { () throws(SnapshotError) in try directory.removeDatabases(before: LogIndex(.max)) }
-            return (store, note)
+            if notes.isEmpty { reached(.nodeReceivedFileRemovedAtStart) }
+            return (store, notes + (try removeReceivedFiles(from: directory, storeIndex: store.appliedIndex)))
         } catch {
             store.close()
             throw error
+        }
+    }
+
+    /// Removes the received files to make room for the leader's next snapshot. Returns messages for the operator.
+    ///
+    /// A file with a `.snap` file stays as long as it is newer than the store. The log may have recorded it and then
+    /// lost its end, so that the file is the only copy of acknowledged entries.
+    private func removeReceivedFiles(from directory: SnapshotDirectory, storeIndex: LogIndex) throws(NodeError)
+        -> [String]
+    {
+        try onSnapshots { () throws(SnapshotError) in
+            let kept = try directory.databasesWithSnapshots(after: storeIndex)
+            try directory.removeDatabases(before: LogIndex(.max), keeping: kept)
+            return kept.map {
+                "ignored \(SnapshotName.database(index: $0)), which is newer than the store, but not in the log; if a "
+                    + "log segment was lost, copy this file now, because it will be removed later"
+            }
         }
     }
 

@@ -16,8 +16,8 @@ package final class DirectoryCheck {
     private(set) var database: DatabaseCheck?
     /// The database that a received file will replace. Its lock excludes a start.
     private var replaced: DatabaseCheck?
-    /// Paths of received files that are newer than the database, and that the log has not recorded.
-    private var unconfirmedPaths: [String] = []
+    /// Indexes of received files that are newer than the database, and that the log has not recorded.
+    private var unconfirmedIndexes: [LogIndex] = []
     /// The greatest index of a received file.
     private var receivedIndex = LogIndex.zero
     /// nil if there is no log.
@@ -52,7 +52,10 @@ package final class DirectoryCheck {
         checkMembers()
         // Without damage, the log has lost no record, and the member has never acknowledged these files.
         if isSound {
-            for path in exchange(&unconfirmedPaths, with: []) { warnOfReceivedDatabase(at: path, isNeeded: false) }
+            let kept = (try? snapshotDirectory.databasesWithSnapshots(after: appliedIndex ?? .zero)) ?? []
+            for index in exchange(&unconfirmedIndexes, with: []) {
+                warnOfReceivedDatabase(at: receivedPath(index), kept.contains(index) ? "keeps and ignores" : "removes")
+            }
         }
         findings += omissions
     }
@@ -71,9 +74,10 @@ package final class DirectoryCheck {
     /// The files that may contain more data than the check or a repair has used. Their paths are absolute, because the
     /// report of a repaired directory repeats them.
     var omissions: [Finding] {
-        let unconfirmed = unconfirmedPaths.map {
+        let unconfirmed = unconfirmedIndexes.map {
             Finding(
-                .error, $0, "the file from the leader is newer than the database, but the log does not name it",
+                .error, receivedPath($0),
+                "the file from the leader is newer than the database, but the log does not name it",
                 recovery: "its data, with 'snapshot restore --skip-hash-check'; a repair does not use it")
         }
         guard let failure = disk.firstFailure else { return unconfirmed }
@@ -84,7 +88,7 @@ package final class DirectoryCheck {
     /// Returns whether the files suggest committed entries after an index.
     func mayHaveEntries(after index: LogIndex) -> Bool {
         // An error before the part that a start reads can mean that this part is not the newest.
-        guard let log, log.isSound, let contents = log.contents else { return true }
+        guard let log, log.isSound, !log.mayLackLastSegment, let contents = log.contents else { return true }
         for mismatch in database.map(log.mismatches) ?? [] {
             switch mismatch {
             case .endsEarlier, .outdatedEntry, .noMemberID: return true
@@ -119,19 +123,18 @@ package final class DirectoryCheck {
     /// If the installation of a snapshot from the leader was interrupted, the next start replaces the database with the
     /// received file (`InterruptedInstallation`). That file is then verified instead.
     private func useReceivedDatabase() throws(RecoveryError) {
-        let directory = SnapshotDirectory(disk: disk, path: files.snapDirectory)
-        guard let received = try? directory.databases(), !received.isEmpty else { return }
+        guard let received = try? snapshotDirectory.databases(), !received.isEmpty else { return }
         let records = try? WALReader.readableSnapshots(disk: disk, directory: files.logDirectory).snapshots
         let newest = LogIndex(records?.last?.index ?? 0)
         for index in received {
             receivedIndex = max(receivedIndex, index)
-            let path = "\(files.snapDirectory)/\(SnapshotName.database(index: index))"
+            let path = receivedPath(index)
             if index > max(newest, appliedIndex ?? .zero) {
-                unconfirmedPaths.append(path)
+                unconfirmedIndexes.append(index)
                 continue
             }
             let isNeeded = index == newest && index > appliedIndex ?? .zero
-            warnOfReceivedDatabase(at: path, isNeeded: isNeeded)
+            warnOfReceivedDatabase(at: path, isNeeded ? "uses" : "removes")
             guard isNeeded else { continue }
             replaced = database.take()
             try openDatabase(at: path)
@@ -144,20 +147,25 @@ package final class DirectoryCheck {
         }
     }
 
-    private func warnOfReceivedDatabase(at path: String, isNeeded: Bool) {
+    private var snapshotDirectory: SnapshotDirectory { SnapshotDirectory(disk: disk, path: files.snapDirectory) }
+
+    private func receivedPath(_ index: LogIndex) -> String {
+        "\(files.snapDirectory)/\(SnapshotName.database(index: index))"
+    }
+
+    /// - Parameter action: What the next start does with the file, as a verb.
+    private func warnOfReceivedDatabase(at path: String, _ action: String) {
         add(
             Finding(
                 .warning, files.shown(path), "the file was received from the leader and has not replaced the database",
-                recovery: isNeeded ? "the next start uses it" : "the next start removes it"))
+                recovery: "the next start \(action) it"))
     }
 
     private func checkLog() {
         let log = LogCheck(
             disk: disk, path: files.logDirectory, directory: files.shown(files.logDirectory), appliedIndex: appliedIndex
         )
-        let snapshots = SnapshotCheck(
-            SnapshotDirectory(disk: disk, path: files.snapDirectory), directory: files.shown(files.snapDirectory),
-            log: log)
+        let snapshots = SnapshotCheck(snapshotDirectory, directory: files.shown(files.snapDirectory), log: log)
         findings += log.findings + snapshots.findings
         self.log = log
         self.snapshots = snapshots
@@ -287,6 +295,8 @@ struct LogCheck {
     private(set) var contents: WALContents?
     /// True if the log after `start` has no error.
     private(set) var isComplete = false
+    /// True if there is a sign of a segment after the last one. Nothing in a segment refers to the next.
+    private(set) var mayLackLastSegment = false
 
     /// True if the whole log has no error.
     var isSound: Bool { findings.allSatisfy { $0.severity == .warning } }
@@ -308,6 +318,9 @@ struct LogCheck {
             // `problems` has already found damaged records, with a more precise position.
             if let failure = recorded.failure ?? failure, isSound { report(failure) }
             if contents.end.isTorn { reportTornEnd(contents) }
+            checkEnd(
+                contents.end,
+                renamed: try WALReader.renamedSegment(after: contents.end.segment, disk: disk, directory: path))
         } catch {
             // This includes a missing segment that a start needs.
             findings.append(Finding(.error, directory, "\(error)", recovery: "the database"))
@@ -337,6 +350,24 @@ struct LogCheck {
         return failure == nil && !contents.entries.isEmpty && !contents.beginsWithRestoredSnapshot
     }
 
+    /// Looks for signs of a lost last segment.
+    private mutating func checkEnd(_ end: WALEnd, renamed: String?) {
+        let finding: Finding
+        if let renamed {
+            finding = Finding(
+                .warning, "\(directory)/\(renamed)", "the file may be the renamed last segment, which a start ignores",
+                recovery: "its entries, if you restore its name before the next start")
+        } else if end.offset >= WALSettings().segmentByteCount {
+            finding = Finding(
+                .warning, "\(directory)/\(end.segment)", "the last segment is full",
+                recovery: "all data if the member stopped just then; otherwise the next segment is lost")
+        } else {
+            return
+        }
+        findings.append(finding)
+        mayLackLastSegment = true
+    }
+
     private mutating func reportTornEnd(_ contents: WALContents) {
         findings.append(
             Finding(
@@ -355,6 +386,10 @@ struct LogCheck {
                 Finding(
                     .warning, "\(directory)/\(segment)", "the segment before this one is missing",
                     recovery: "older segments are not used")
+            case .blank(let segment):
+                Finding(
+                    .warning, "\(directory)/\(segment)", "the segment is empty or begins with zeros",
+                    recovery: "the later segments, if the database contains the entries of this one")
             case .outOfOrder:
                 Finding(
                     .error, directory, "\(error)",

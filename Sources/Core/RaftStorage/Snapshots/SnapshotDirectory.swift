@@ -96,6 +96,13 @@ package struct SnapshotDirectory: Sendable {
         try names().compactMap { SnapshotName.databaseIndex($0) }.sorted()
     }
 
+    /// Returns the indexes after `index` that have both a received database file and a `.snap` file, ascending. Such a
+    /// pair is complete before the log records it.
+    package func databasesWithSnapshots(after index: LogIndex) throws(SnapshotError) -> [LogIndex] {
+        let saved = try snapshotNames().map(\.index)
+        return try databases().filter { $0 > index && saved.contains($0) }
+    }
+
     /// Gives a received database file its final name and syncs the directory.
     package func takeDatabase(_ received: String, of index: LogIndex) throws(SnapshotError) {
         let name = "\(path)/\(SnapshotName.database(index: index))"
@@ -130,11 +137,11 @@ package struct SnapshotDirectory: Sendable {
         }
     }
 
-    /// Removes the received database files with an index below `index`.
+    /// Removes the received database files with an index below `index`, except for those in `kept`.
     ///
     /// - Precondition: none of these files will be opened again.
-    package func removeDatabases(before index: LogIndex) throws(SnapshotError) {
-        try remove(try names().filter { name in SnapshotName.databaseIndex(name).map { $0 < index } ?? false })
+    package func removeDatabases(before index: LogIndex, keeping kept: [LogIndex] = []) throws(SnapshotError) {
+        try remove(try databases().filter { $0 < index && !kept.contains($0) }.map { SnapshotName.database(index: $0) })
     }
 
     /// Removes leftovers of interrupted operations at startup: `tmp*`, `db.tmp.*` from a real etcd's defragmentation,
@@ -211,10 +218,9 @@ package struct SnapshotName: Equatable, Comparable, Sendable, CustomStringConver
     /// Returns the name of a received database file.
     package static func database(index: LogIndex) -> String { "\(index.rawValue.fixedHexadecimal).snap.db" }
 
-    /// Returns true if a name consists of the name of a received database file and a suffix, such as that of its
-    /// checksum file.
+    /// Returns true for the checksum files of a received database file. Other suffixes belong to an operator's copies.
     static func isBesideDatabase(_ name: String) -> Bool {
-        name.utf8.count > 24 && databaseIndex(String(name.prefix(24))) != nil
+        name.utf8.suffix(10).elementsEqual(".checksums".utf8) && databaseIndex(String(name.prefix(24))) != nil
     }
 
     /// Parses the name of a received database file. Returns nil for other names.

@@ -99,6 +99,8 @@ package enum WALError: Error, Equatable, Sendable, CustomStringConvertible {
     case notFound(directory: String, index: UInt64)
     /// Segments are missing or exist twice.
     case notContiguous(before: String)
+    /// One of the oldest segments is empty or begins with zeros.
+    case blank(segment: String)
     /// The segment follows a gap, and would hide another one that does not begin earlier.
     case outOfOrder(segment: String, hidden: String)
     /// The segment is corrupt. An interrupted write cannot be the cause.
@@ -118,6 +120,7 @@ package enum WALError: Error, Equatable, Sendable, CustomStringConvertible {
         case .exists(let directory): "log: \(directory) already contains a log"
         case .notFound(let directory, let index): "log: no segment in \(directory) starts at or before entry \(index)"
         case .notContiguous(let name): "log: the segment before \(name) is missing or duplicated"
+        case .blank(let segment): "log: \(segment) is empty or begins with zeros"
         case .outOfOrder(let segment, let hidden): "log: \(segment) follows a gap, but does not begin after \(hidden)"
         case .corrupt(let segment, let offset, let problem): "log: \(segment) is corrupt at byte \(offset): \(problem)"
         case .torn(let segment, let offset): "log: the last write to \(segment) is incomplete from byte \(offset) on"

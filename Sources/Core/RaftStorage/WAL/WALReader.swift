@@ -80,7 +80,7 @@ package enum WALReader {
     ) throws(WALError) -> (snapshots: [WALSnapshot], failure: WALError?) {
         let names = try segmentNames(disk: disk, directory: directory)
         guard !names.isEmpty else { throw .notFound(directory: directory, index: 0) }
-        let used = contiguousEnd(of: names)
+        let used = try withoutBlankStart(contiguousEnd(of: names), disk: disk, directory: directory)
         let (contents, failure) = try readSegments(
             used, disk: disk, directory: directory, from: WALSnapshot(), access: .readOnly, retention: .none)
         // etcd also starts from the record of an interrupted installation, and can then remove the earlier segments.
@@ -98,6 +98,22 @@ package enum WALReader {
         var first = names.count - 1
         while first > 0, last.sequence - names[first - 1].sequence == UInt64(names.count - first) { first -= 1 }
         return names[first...]
+    }
+
+    /// Omits the oldest segments if they are empty or begin with zeros, as etcd does. Operators truncate old segments
+    /// to free space. The last segment is always kept.
+    private static func withoutBlankStart(
+        _ names: ArraySlice<SegmentName>, disk: any Disk, directory: String
+    ) throws(WALError) -> ArraySlice<SegmentName> {
+        var rest = names
+        while rest.count > 1, let name = rest.first {
+            let file = try open(name, disk: disk, directory: directory, access: .readOnly).file
+            defer { file.close() }
+            let head = try onDisk { () throws(DiskError) in try file.read(at: 0, count: FrameLength.byteCount) }
+            guard head.allSatisfy({ $0 == 0 }) else { break }
+            rest.removeFirst()
+        }
+        return rest
     }
 
     /// Returns an error if a segment before the last gap may contain the newest entries, for example because a copy of
@@ -194,15 +210,17 @@ package enum WALReader {
 extension WALReader {
     /// Verifies the records of all segments without changing them. After an error, continues with the next segment.
     ///
-    /// - Returns: The first error of each segment. `notContiguous` reports old segments before a gap, which are not
+    /// - Returns: The first error of each segment. `notContiguous` and `blank` report old segments that are not
     ///   verified.
     package static func problems(disk: any Disk, directory: String) throws(WALError) -> [WALError] {
         let names = try segmentNames(disk: disk, directory: directory)
-        let used = contiguousEnd(of: names)
+        let contiguous = contiguousEnd(of: names)
         var problems: [WALError] = []
-        if let first = used.first, used.count < names.count {
+        if let first = contiguous.first, contiguous.count < names.count {
             problems.append(.notContiguous(before: first.description))
         }
+        let used = try withoutBlankStart(contiguous, disk: disk, directory: directory)
+        problems += contiguous.dropLast(used.count).map { .blank(segment: $0.description) }
         var previous: VerifiedSegment?
         for name in used {
             var segment = try verify(name, disk, directory, isLast: name == used.last, continuing: previous?.crc)
@@ -243,6 +261,17 @@ extension WALReader {
             return VerifiedSegment(name: name, end: reader.offset, crc: reader.crc, failure: nil)
         } catch {
             return VerifiedSegment(name: name, end: reader.offset, crc: nil, failure: error)
+        }
+    }
+
+    /// Returns the name of a file that seems to be a renamed segment after the last one, such as `NAME.wal.bak`; nil if
+    /// there is none.
+    package static func renamedSegment(after last: SegmentName, disk: any Disk, directory: String) throws(WALError)
+        -> String?
+    {
+        try onDisk { () throws(DiskError) in try disk.list(directory) }.sorted().first { name in
+            let stem = name.prefix { $0 != "." }
+            return SegmentName("\(stem).wal").map { $0.sequence > last.sequence } ?? false
         }
     }
 
