@@ -15,6 +15,12 @@ package struct Certificates: Equatable, Sendable {
         package let key: Bytes
         /// The validity of the certificate in the chain that expires first.
         package let validity: CertificateValidity
+        /// Identifies the contents of the two files.
+        fileprivate let digest: Bytes
+
+        fileprivate static func digest(certificateFile: Bytes, keyFile: Bytes) -> Bytes {
+            SHA256.digest(certificateFile) + SHA256.digest(keyFile)
+        }
 
         /// The chain and the key in PEM format, without the other contents of their files.
         package var pem: (chain: Bytes, key: Bytes) {
@@ -37,6 +43,7 @@ package struct Certificates: Equatable, Sendable {
             guard let key = PrivateKey(der: keyBlock.contents) else { throw .malformedKey }
             guard key.matches(leaf) else { throw .mismatch }
             self.key = key.encoding
+            digest = Self.digest(certificateFile: certificateFile, keyFile: keyFile)
             let earliest = chain.compactMap { try? Certificate(der: $0) }.min { $0.notAfter < $1.notAfter } ?? leaf
             validity = CertificateValidity(start: earliest.notBefore, end: earliest.notAfter)
         }
@@ -67,7 +74,7 @@ package struct Certificates: Equatable, Sendable {
         guard files.clientCertificate.isEmpty == files.clientKey.isEmpty else {
             throw .incompleteClientPair(key: files.clientKey, certificate: files.clientCertificate)
         }
-        (server, client) = try Self.identities(files)
+        (server, client) = try Self.identities(files, known: [])
         policy = CertificatePolicy(clientAuthorities: nil, serverAuthorities: nil)
         trust(try Self.authorities(files.authorities, acceptsTruncation: true), files)
         do {
@@ -92,7 +99,7 @@ package struct Certificates: Equatable, Sendable {
     mutating func reload(_ files: CertificateFiles, includesRevocations: Bool) -> [CertificateError] {
         var failures: [CertificateError] = []
         do {
-            (server, client) = try Self.identities(files)
+            (server, client) = try Self.identities(files, known: [server, client].compactMap(\.self))
         } catch {
             failures.append(error)
         }
@@ -122,15 +129,18 @@ package struct Certificates: Equatable, Sendable {
         policy.serverAuthorities = files.trustsAllServers ? nil : authorities
     }
 
-    private static func identities(_ files: CertificateFiles) throws(CertificateError) -> (
+    /// - Parameter known: Identities whose files need not be parsed again. Verifying a key takes milliseconds.
+    private static func identities(_ files: CertificateFiles, known: [Identity]) throws(CertificateError) -> (
         server: Identity?, client: Identity?
     ) {
+        func identity(_ certificatePath: String, _ keyPath: String) throws(CertificateError) -> Identity {
+            let (certificate, key) = (try read(certificatePath), try read(keyPath))
+            let digest = Identity.digest(certificateFile: certificate, keyFile: key)
+            if let unchanged = known.first(where: { $0.digest == digest }) { return unchanged }
+            return try Identity(certificateFile: certificate, keyFile: key)
+        }
         let server = files.isEmpty ? nil : try identity(files.certificate, files.key)
         return (server, files.clientKey.isEmpty ? server : try identity(files.clientCertificate, files.clientKey))
-    }
-
-    private static func identity(_ certificate: String, _ key: String) throws(CertificateError) -> Identity {
-        try Identity(certificateFile: read(certificate), keyFile: read(key))
     }
 
     /// Reads a file of authorities, or those of the system if the path is empty.
