@@ -1,7 +1,9 @@
 package import Primitives
 
 /// The operation in a log entry: the request that an `InternalRaftRequest` contains.
-package enum RaftOperation: Equatable, Sendable {
+///
+/// It is indirect, because a write passes through several queues and checks, which would each copy all its fields.
+package indirect enum RaftOperation: Equatable, Sendable {
     case clusterVersionSet(ClusterVersionSetRequest)
     case clusterMemberAttrSet(ClusterMemberAttrSetRequest)
     case downgradeInfoSet(DowngradeInfoSetRequest)

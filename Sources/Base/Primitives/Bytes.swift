@@ -112,6 +112,16 @@ extension Array where Element == UInt8 {
         unsafe span.bytes.varint(at: &position)
     }
 
+    /// Appends zeros. In a debug build, `repeatElement` would make a generic call for each byte.
+    package mutating func appendZeros(count: Int) {
+        append(addingCapacity: count) { output in
+            unsafe output.withUnsafeMutableBufferPointer { buffer, initializedCount in
+                unsafe UnsafeMutableRawBufferPointer(buffer)[..<count].initializeMemory(as: UInt8.self, repeating: 0)
+                initializedCount = count
+            }
+        }
+    }
+
     /// Appends the shortest varint of a number.
     @inlinable
     package mutating func append(varint value: UInt64) {

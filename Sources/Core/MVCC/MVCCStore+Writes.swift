@@ -55,8 +55,10 @@ extension MVCCStore {
 
     /// Starts a transaction. It frees the changes of the previous one, which can be as large as its own.
     func beginWrite(records: RecordAllowance = .bytes(.max)) -> WriteTransaction {
-        lastChanges = []
-        return WriteTransaction(beginRevision: currentRevision, records: records)
+        // Most transactions have one change, and can reuse the array.
+        lastChanges.removeAll(keepingCapacity: lastChanges.count == 1)
+        return WriteTransaction(
+            beginRevision: currentRevision, records: records, changes: exchange(&lastChanges, with: []))
     }
 
     /// Completes a transaction. If it changed anything, its revision becomes the current one.

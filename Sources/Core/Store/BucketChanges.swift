@@ -106,6 +106,16 @@ struct BucketChanges: Sendable {
 
     // MARK: Iteration
 
+    /// All changes in the order of their keys.
+    var sorted: [BoltChange] {
+        var changes: [BoltChange] = []
+        changes.reserveCapacity(count)
+        for chunk in chunks {
+            for (key, value) in zip(chunk.keys, chunk.values) { changes.append(BoltChange(key: key, value: value)) }
+        }
+        return changes
+    }
+
     var end: Position { Position(chunk: chunks.count, offset: 0) }
 
     /// Returns the position of the first key at or after `key`; `end` if there is none.
@@ -243,12 +253,7 @@ struct FrozenTables: BoltChangeSource {
     func sortedChanges() -> [BoltBucketChanges] {
         var changes: [BoltBucketChanges] = []
         for bucket in Bucket.allCases {
-            var merger = ChangeMerger(tables.map { $0[bucket] }.filter { $0.count > 0 }, from: [], to: nil)
-            var merged: [BoltChange] = []
-            while let (key, value) = merger.peek() {
-                merged.append(BoltChange(key: key, value: value))
-                merger.advance()
-            }
+            let merged = Self.merge(tables.map { $0[bucket] }.filter { $0.count > 0 })
             if merged.isEmpty { continue }
             // The keys of this bucket are ascending revisions, so its pages can be filled (etcd v3.6
             // `backend/batch_tx.go`, `UnsafeSeqPut`).
@@ -256,5 +261,18 @@ struct FrozenTables: BoltChangeSource {
             changes.append(BoltBucketChanges(bucket: bucket.name, changes: merged, fillPercent: fillPercent))
         }
         return changes
+    }
+
+    /// - Parameter tables: newest first.
+    private static func merge(_ tables: [BucketChanges]) -> [BoltChange] {
+        // Most commits have one table.
+        if tables.count == 1 { return tables[0].sorted }
+        var merger = ChangeMerger(tables, from: [], to: nil)
+        var merged: [BoltChange] = []
+        while let (key, value) = merger.peek() {
+            merged.append(BoltChange(key: key, value: value))
+            merger.advance()
+        }
+        return merged
     }
 }

@@ -30,8 +30,7 @@ struct PageWriter {
         let byteCount = pageCount * pageSizeByteCount
         let write = openWrite(at: page, byteCount: byteCount)
         let offset = writes[write].bytes.count
-        // In a debug build, `repeatElement` would make a generic call for each byte.
-        writes[write].bytes += Bytes(repeating: 0, count: byteCount)
+        writes[write].bytes.appendZeros(count: byteCount)
         let checksum = unsafe writes[write].bytes.withUnsafeMutableBytes { all in
             let image = unsafe UnsafeMutableRawBufferPointer(rebasing: all[offset...])
             unsafe encodeNode(
