@@ -36,7 +36,7 @@ func modules() -> [Target] {
         shell("Server", uses: "GRPCCore PeerTransport Configuration OfflineTools Logging", embeds: consoleFiles),
 
         // Flags, log output, signals and exit codes
-        program("martlet", uses: serverProgramDependencies),
+        withOrderedFunctions(program("martlet", uses: serverProgramDependencies)),
         program("martletutl", uses: "OfflineTools GRPCCore Configuration ArgumentParser"),
 
         // The simulator and the benchmark, which are not part of the server
@@ -112,7 +112,8 @@ func testSupport() -> [Target] {
             swiftSettings: testSettings + [optimized]),
         .target(
             name: "FuzzedConfiguration", dependencies: dependencies(serverProgramDependencies),
-            path: "Tests/FuzzedConfiguration", exclude: ["Program/main.swift"], swiftSettings: settings),
+            path: "Tests/FuzzedConfiguration", exclude: ["Program/main.swift", "Program/function-order.txt"],
+            swiftSettings: settings),
         .target(
             name: "FuzzTargets",
             dependencies: dependencies("FuzzedConfiguration SimulatedPlatform AllocationCounting NIOEmbedded"),
@@ -164,6 +165,8 @@ let settings: [SwiftSetting] =
         // Checks of exclusive access take 4 to 6 % of a call's CPU time. The simulator and the tests keep them.
         .unsafeFlags(
             ["-cross-module-optimization", "-enforce-exclusivity=unchecked"], .when(configuration: .release)),
+        // Lets the linker reorder functions (`withOrderedFunctions`).
+        .unsafeFlags(["-Xfrontend", "-function-sections"], .when(configuration: .release)),
         // Each process of the simulator runs our code on one thread, and needs no atomic reference counts.
         .unsafeFlags(
             ["-enforce-exclusivity=checked", "-Xfrontend", "-assume-single-threaded"], .when(traits: ["Simulation"])),
@@ -264,6 +267,16 @@ func shell(_ name: String, uses names: String, embeds: [Resource]? = nil) -> Tar
 func program(_ name: String, layer: String = "Programs", uses names: String) -> Target {
     .executableTarget(
         name: name, dependencies: dependencies(names), path: "Sources/\(layer)/\(name)", swiftSettings: settings)
+}
+
+/// Places the functions of frequent requests next to each other, which saves a tenth of a single call's CPU time.
+/// `Scripts/order-functions` generates their list.
+func withOrderedFunctions(_ program: Target) -> Target {
+    let list = "\(Context.packageDirectory)/Sources/Programs/\(program.name)/function-order.txt"
+    let flags = ["-use-ld=lld", "-Xlinker", "--symbol-ordering-file=\(list)", "-Xlinker", "--no-warn-symbol-ordering"]
+    program.exclude = ["function-order.txt"]
+    program.linkerSettings = [.unsafeFlags(flags, .when(configuration: .release))]
+    return program
 }
 
 func tests(of name: String, use names: String = "") -> Target {

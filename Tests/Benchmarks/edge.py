@@ -27,16 +27,21 @@ CONNECTION_GOAL = 0.8  # relative to etcd
 RUN_SECONDS = 0.5
 
 
+@contextlib.contextmanager
+def tls_settings(algorithm):
+    """Yields a server's flags, a client's credentials and martlet-bench's arguments for mutual TLS with new certificates."""
+    with tempfile.TemporaryDirectory(prefix="martlet-bench-") as folder:
+        authority = Authority(folder)
+        certificate, key = authority.issue("member", algorithm=algorithm)
+        yield (["--cert-file", certificate, "--key-file", key, "--client-cert-auth", "--trusted-ca-file", authority.certificate],
+               credentials(authority.certificate, certificate, key), ["--cacert", authority.certificate, "--cert", certificate, "--key", key])
+
+
 def cpu_times(programs, arguments, algorithm, run_count):
     """Returns each program's CPU times per operation in microseconds, one per run. `algorithm` is that of the certificates, or None without TLS."""
     with contextlib.ExitStack() as stack:
-        flags, clients = [], None
-        if algorithm:
-            authority = Authority(stack.enter_context(tempfile.TemporaryDirectory(prefix="martlet-bench-")))
-            certificate, key = authority.issue("member", algorithm=algorithm)
-            flags = ["--cert-file", certificate, "--key-file", key, "--client-cert-auth", "--trusted-ca-file", authority.certificate]
-            clients = credentials(authority.certificate, certificate, key)
-            arguments = [*arguments, "--cacert", authority.certificate, "--cert", certificate, "--key", key]
+        flags, clients, tls_arguments = stack.enter_context(tls_settings(algorithm)) if algorithm else ([], None, [])
+        arguments = [*arguments, *tls_arguments]
         servers = [(name, stack.enter_context(Server(program, flags, credentials=clients))) for name, program in programs.items()]
         times = {name: [] for name in programs}
         for _ in range(1 + run_count):
