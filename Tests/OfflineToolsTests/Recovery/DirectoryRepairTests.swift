@@ -116,6 +116,7 @@ import Testing
     func aBlankOldestSegmentIsAnErrorIfAStartNeedsIt(isNeeded: Bool, byteCount: Int) throws {
         let (disk, segments) = try unpurgedLog(snapshotEntryCount: isNeeded ? 1000 : 40)
         let state = try SampleMember(disk: SampleMember.stoppedDisk(disk)).state()
+        disk.lose(segments[0])
         disk.place(Bytes(repeating: 0, count: byteCount), at: segments[0])
         #expect((try? SampleMember(disk: SampleMember.stoppedDisk(disk)).state()) == (isNeeded ? nil : state))
         let report = try DirectoryCheckTests.check(disk)
