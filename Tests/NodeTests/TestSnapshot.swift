@@ -81,10 +81,10 @@ extension TestMember {
         return try HashKVResponse(decoding: try result.get().body)
     }
 
-    /// Delivers a snapshot as the transport does: as a synced file with its own name.
+    /// Delivers a snapshot as the transport does: as a synced file with its own name, unless that file exists.
     func receive(_ snapshot: TestSnapshot, as path: String? = nil) {
         let path = path ?? "/data/member/snap/\(snapshot.index.rawValue.fixedHexadecimal).snap.db"
-        disk.place(snapshot.bytes, at: path)
+        if disk.contents(of: path) == nil { disk.place(snapshot.bytes, at: path) }
         node.snapshotInstaller.received(snapshot.message, databasePath: path)
         pump()
     }
