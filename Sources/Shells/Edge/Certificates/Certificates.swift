@@ -15,8 +15,10 @@ package struct Certificates: Equatable, Sendable {
         package let key: Bytes
         /// The validity of the certificate in the chain that expires first.
         package let validity: CertificateValidity
-        /// Identifies the contents of the two files.
+        /// Identifies the contents of the two files. Equal identities can come from different files.
         fileprivate let digest: Bytes
+
+        package static func == (left: Self, right: Self) -> Bool { left.chain == right.chain && left.key == right.key }
 
         fileprivate static func digest(certificateFile: Bytes, keyFile: Bytes) -> Bytes {
             SHA256.digest(certificateFile) + SHA256.digest(keyFile)
