@@ -167,4 +167,17 @@ import Testing
         withExtendedLifetime((old, nextPeer)) { poller.close() }
     }
 
+    @Test func coalescingSleepsOnlyForTheRestOfItsInterval() throws {
+        let poller = try Poller()
+        let interval: UInt64 = 20_000_000
+        poller.poll(timeoutNanoseconds: 0)
+        poller.coalesceEvents(intervalNanoseconds: interval)
+        #expect(Poller.time() >= poller.wakeTime + interval)
+        let idleNanoseconds = poller.idleNanoseconds
+        poller.coalesceEvents(intervalNanoseconds: interval)
+        #expect(poller.idleNanoseconds == idleNanoseconds, "a saturated loop does not sleep")
+        poller.enqueue {}
+        poller.coalesceEvents(intervalNanoseconds: 100 * interval)
+        #expect(poller.idleNanoseconds == idleNanoseconds, "a task does not wait")
+    }
 }

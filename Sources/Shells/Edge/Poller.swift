@@ -153,6 +153,15 @@ package final class Poller: @unchecked Sendable {
 
     // MARK: Polling
 
+    /// Sleeps until an interval has passed since the latest wait, so that the next poll finds more events. Neither
+    /// events nor `wake` end this sleep.
+    package func coalesceEvents(intervalNanoseconds: UInt64) {
+        let (start, end) = (Self.time(), wakeTime + intervalNanoseconds)
+        guard start < end, !hasTasks else { return }
+        Pause.sleep(nanoseconds: end - start)
+        idleNanoseconds += Self.time() - start
+    }
+
     /// Waits for an event, a task, a timer or `wake`, at most until the timeout. Then notifies the observers, and runs
     /// tasks and timers for about 2 ms each.
     package func poll(timeoutNanoseconds: UInt64) {

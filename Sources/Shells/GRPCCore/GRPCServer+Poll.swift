@@ -7,6 +7,11 @@ package import Primitives
 internal import Synchronization
 
 extension GRPCServer {
+    /// Number of recent unary calls without a response from which on events are coalesced.
+    static let busyCallCount = 32
+    /// Minimum interval in nanoseconds between two polls in this state. It is less than the CPU time of these calls.
+    private static let busyPollNanoseconds: UInt64 = 250_000
+
     /// Waits for an event, `Poller.wake` or the timeout, and then handles events for about `turnNanoseconds`. Returns
     /// the number of completions; it may return early with 0.
     ///
@@ -26,6 +31,7 @@ extension GRPCServer {
         completions += continueStreams(handler)
         let hasWork = completions > 0 || !turns.isEmpty || !events.isEmpty || !connectionPort.isEmpty
         let waitNanoseconds = hasWork ? 0 : nanosecondsToNextWork(max: timeoutNanoseconds)
+        if waitNanoseconds > 0, coalescesEvents { poller.coalesceEvents(intervalNanoseconds: Self.busyPollNanoseconds) }
         poller.poll(timeoutNanoseconds: waitNanoseconds)
         now = poller.wakeTime
         if waitNanoseconds > 0 { waitEnded() }
@@ -35,6 +41,15 @@ extension GRPCServer {
         completions += completeBatches(handler)
         sendResponses()
         return completions
+    }
+
+    /// Whether the server collects events before it polls, as a network card does before an interrupt.
+    ///
+    /// With many concurrent writes, the loop would otherwise spend its spare time on ever smaller reads and syncs. A
+    /// saturated loop never sleeps. Calls that wait for long, such as locks, leave `waitingCalls` and do not count.
+    var coalescesEvents: Bool {
+        waitingCalls.count >= Self.busyCallCount
+            && waitingCalls.suffix(2 * Self.busyCallCount).count { openSlot($0.call) != nil } >= Self.busyCallCount
     }
 
     var isTurnOver: Bool { martlet_monotonic_now() - turnStart >= settings.turnNanoseconds }
