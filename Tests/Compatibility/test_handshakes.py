@@ -51,6 +51,20 @@ def test_key_shares_must_be_on_their_curve(curve: str, group: int, width: int, t
                 check(f"{name} receives {expected}", response.startswith(kind), response)
 
 
+def test_each_handshake_has_a_new_key_share(tmp_path: Path) -> None:
+    """The member copies the curve P-256 from a template, which must not contain a key."""
+    openssl("ecparam", "-genkey", "-name", "prime256v1", "-out", "share.key", cwd=tmp_path)
+    openssl("pkey", "-in", "share.key", "-pubout", "-outform", "DER", "-out", "share.der", cwd=tmp_path)
+    point, group = (tmp_path / "share.der").read_bytes()[-65:], b"\0\x17"
+    shares = set()
+    with SecureServer(Certificates(str(tmp_path))) as server:
+        for _ in range(20):
+            with socket.create_connection(server.endpoint.split(":"), PATIENCE) as connection:
+                connection.sendall(tls13_hello({10: vector(group), 51: vector(group + vector(point))}))
+                shares.add(connection.recv(4096).split(b"\0\x33\0\x45" + group + b"\0\x41")[1][:65])
+    check("all shares differ", len(shares) == 20, len(shares))
+
+
 def test_client_that_lists_only_ecdsa_certificates(tmp_path: Path) -> None:
     """Java sends signature_algorithms_cert, and can be restricted to the algorithm of its authority."""
     with SecureServer(Certificates(str(tmp_path))) as server, socket.create_connection(server.endpoint.split(":"), PATIENCE) as connection:

@@ -2,7 +2,9 @@
 
 #include <malloc.h>
 #include <openssl/core_dispatch.h>
+#include <openssl/core_names.h>
 #include <openssl/crypto.h>
+#include <openssl/params.h>
 #include <openssl/provider.h>
 #include <stdlib.h>
 #include <string.h>
@@ -78,15 +80,51 @@ static OSSL_FUNC_keymgmt_validate_fn *validate_point;
 
 static int validate_point_quickly(const void *key, int parts, int kind) { return validate_point(key, parts, OSSL_KEYMGMT_VALIDATE_QUICK_CHECK); }
 
-static void skip_subgroup_check(OSSL_ALGORITHM *algorithm) {
+// OpenSSL constructs the curve for each new key share, which takes twice as long as generating the key. It can copy the curve from a
+// template instead. P-256 is the only such curve that usual clients prefer.
+static OSSL_FUNC_keymgmt_gen_set_params_fn *configure_generator;
+static OSSL_FUNC_keymgmt_gen_set_template_fn *set_template;
+static const char common_curve_name[] = "prime256v1";
+static void *common_curve;
+
+static int configure_generator_with_template(void *generator, const OSSL_PARAM parameters[]) {
+    const char *name = NULL;
+    const OSSL_PARAM *curve = OSSL_PARAM_locate_const(parameters, OSSL_PKEY_PARAM_GROUP_NAME);
+    bool is_common = curve && OSSL_PARAM_get_utf8_string_ptr(curve, &name) && strcmp(name, common_curve_name) == 0;
+    return configure_generator(generator, parameters) && (!is_common || set_template(generator, common_curve));
+}
+
+// Returns a function of an algorithm, or the null function at the end of its table.
+static OSSL_DISPATCH *find_function(OSSL_DISPATCH *functions, int id) {
+    while (functions->function_id != 0 && functions->function_id != id) functions++;
+    return functions;
+}
+
+// Returns a key that consists only of the common curve; NULL on failure.
+static void *new_common_curve(OSSL_DISPATCH *functions) {
+    OSSL_FUNC_keymgmt_new_fn *new_key = OSSL_FUNC_keymgmt_new(find_function(functions, OSSL_FUNC_KEYMGMT_NEW));
+    OSSL_FUNC_keymgmt_import_fn *import = OSSL_FUNC_keymgmt_import(find_function(functions, OSSL_FUNC_KEYMGMT_IMPORT));
+    OSSL_PARAM parameters[] = {OSSL_PARAM_construct_utf8_string(OSSL_PKEY_PARAM_GROUP_NAME, (char *)common_curve_name, 0), OSSL_PARAM_END};
+    void *key = new_key && import ? new_key(OSSL_PROVIDER_get0_provider_ctx(complete)) : NULL;
+    return key && import(key, OSSL_KEYMGMT_SELECT_DOMAIN_PARAMETERS, parameters) ? key : NULL;
+}
+
+// Applies both savings, or leaves the algorithm unchanged if it lacks one of their functions.
+static void speed_up_key_shares(OSSL_ALGORITHM *algorithm) {
     static OSSL_DISPATCH functions[64];
     for (size_t index = 0; algorithm->implementation[index].function_id != 0; index++) {
         if (index + 1 == sizeof(functions) / sizeof(*functions)) return;
         functions[index] = algorithm->implementation[index];
-        if (functions[index].function_id != OSSL_FUNC_KEYMGMT_VALIDATE) continue;
-        validate_point = OSSL_FUNC_keymgmt_validate(&functions[index]);
-        functions[index].function = (void (*)(void))validate_point_quickly;
     }
+    OSSL_DISPATCH *validate = find_function(functions, OSSL_FUNC_KEYMGMT_VALIDATE);
+    OSSL_DISPATCH *configure = find_function(functions, OSSL_FUNC_KEYMGMT_GEN_SET_PARAMS);
+    validate_point = OSSL_FUNC_keymgmt_validate(validate);
+    configure_generator = OSSL_FUNC_keymgmt_gen_set_params(configure);
+    set_template = OSSL_FUNC_keymgmt_gen_set_template(find_function(functions, OSSL_FUNC_KEYMGMT_GEN_SET_TEMPLATE));
+    common_curve = new_common_curve(functions);
+    if (!validate_point || !configure_generator || !set_template || !common_curve) return;
+    validate->function = (void (*)(void))validate_point_quickly;
+    configure->function = (void (*)(void))configure_generator_with_template;
     algorithm->implementation = functions;
 }
 
@@ -99,7 +137,7 @@ static void select_algorithms(struct selection *selection) {
         if (!algorithm->algorithm_names) continue;
         OSSL_ALGORITHM *selected = &selection->algorithms[count++];
         *selected = *algorithm;
-        if (selection->operation == OSSL_OP_KEYMGMT && has_name(selected, "EC")) skip_subgroup_check(selected);
+        if (selection->operation == OSSL_OP_KEYMGMT && has_name(selected, "EC")) speed_up_key_shares(selected);
     }
 }
 
