@@ -235,4 +235,21 @@ import X509
         let end = TestEnd(try #require(Connection.pair()).0, on: try Poller())
         try end.waitForEnd()
     }
+
+    @Test(arguments: [false, true])
+    func blockedOutputContinuesWithoutAnEventAtTheStart(isBlockedAtStart: Bool) throws {
+        let (poller, bytes) = (try Poller(), pattern(count: 4 << 20))
+        let (near, far) = try #require(Connection.pair())
+        defer { near.close() }
+        if isBlockedAtStart { near.write(bytes) }
+        var eventCount = 0
+        let isAttached = near.attach(to: poller, reportsStart: false) {
+            eventCount += 1
+            near.flush()
+        }
+        poller.poll(timeoutNanoseconds: 0)
+        #expect(isAttached && eventCount == 0)
+        if !isBlockedAtStart { near.write(bytes) }
+        try TestEnd(far, on: poller).expect(bytes)
+    }
 }

@@ -18,11 +18,15 @@ int martlet_unacknowledged_count(int socket) {
 
 int martlet_epoll_create(void) { return epoll_create1(EPOLL_CLOEXEC); }
 
-int martlet_epoll_add(int epoll, int descriptor, bool watches_output) {
+static int watch(int epoll, int operation, int descriptor, bool watches_output) {
     uint32_t events = EPOLLIN | EPOLLRDHUP | EPOLLET | (watches_output ? EPOLLOUT : 0);
     struct epoll_event event = {.events = events, .data.fd = descriptor};
-    return epoll_ctl(epoll, EPOLL_CTL_ADD, descriptor, &event);
+    return epoll_ctl(epoll, operation, descriptor, &event);
 }
+
+int martlet_epoll_add(int epoll, int descriptor, bool watches_output) { return watch(epoll, EPOLL_CTL_ADD, descriptor, watches_output); }
+
+int martlet_epoll_watch_output(int epoll, int descriptor) { return watch(epoll, EPOLL_CTL_MOD, descriptor, true); }
 
 int martlet_epoll_remove(int epoll, int descriptor) { return epoll_ctl(epoll, EPOLL_CTL_DEL, descriptor, NULL); }
 

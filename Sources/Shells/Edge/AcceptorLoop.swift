@@ -142,7 +142,7 @@ final class AcceptorLoop {
         }
         let arrival = Arrival(number: nextNumber, Connection(descriptor, origin: origin, budget: budget), services)
         nextNumber += 1
-        guard arrival.connection.attach(to: poller, { [self] in advance(arrival) }) else { return }
+        guard arrival.connection.attach(to: poller, reportsStart: false, { [self] in advance(arrival) }) else { return }
         arrivals.append(arrival, number: arrival.number, from: arrival.network)
         arrival.timer = poller.schedule(at: Poller.time() + settings.handshakeTimeoutNanoseconds) { [self] _ in
             drop(arrival)

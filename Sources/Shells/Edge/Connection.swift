@@ -66,20 +66,26 @@ package final class Connection: @unchecked Sendable {
 
     // MARK: Events
 
-    /// Calls `observer` in a poll whenever the connection may have input or accept output. It is also called once at
-    /// the start. Returns false if the system has no memory for this.
-    package func attach(to poller: Poller, _ observer: @escaping () -> Void) -> Bool {
+    /// Calls `observer` in a poll whenever the connection may have input or accept output. Returns false if the system
+    /// has no memory for this.
+    ///
+    /// - Parameter reportsStart: True to call it also once at the start, which costs an iteration of the owner's loop.
+    package func attach(to poller: Poller, reportsStart: Bool = true, _ observer: @escaping () -> Void) -> Bool {
         assertAlways(self.poller == nil && !isClosed, "a connection has one poller")
-        let isObserved = poller.observe(socket.descriptor, watchesOutput: true) { [self] readiness in
+        let watchesOutput = reportsStart || !socket.acceptsOutput
+        let isObserved = poller.observe(socket.descriptor, watchesOutput: watchesOutput) { [self] readiness in
             socket.update(readiness)
             observer()
         }
-        if isObserved { self.poller = poller }
-        return isObserved
+        guard isObserved else { return false }
+        self.poller = poller
+        if !watchesOutput { socket.inputPoller = poller }
+        return true
     }
 
     /// Ends the notifications, so that another thread can take the connection.
     func detach() {
+        socket.inputPoller = nil
         poller.take()?.forget(socket.descriptor)
     }
 

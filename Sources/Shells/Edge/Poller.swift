@@ -91,6 +91,11 @@ package final class Poller: @unchecked Sendable {
         return true
     }
 
+    /// Extends the observation of a descriptor to its output.
+    func watchOutput(of descriptor: Int32) {
+        assertAlways(martlet_epoll_watch_output(epoll, descriptor) == 0, "changing an observation needs no memory")
+    }
+
     /// Ends the observation of a descriptor, which must precede its close.
     func forget(_ descriptor: Int32) {
         _ = martlet_epoll_remove(epoll, descriptor)

@@ -9,7 +9,9 @@ final class Socket {
     private(set) var mayHaveInput = true
     /// Whether the other side has ended its output, which may not have been read completely.
     private(set) var hasHungUp = false
-    private var acceptsOutput = true
+    private(set) var acceptsOutput = true
+    /// The poller that must watch the output from the first incomplete write on; nil if it does so already.
+    var inputPoller: Poller?
     /// Output that the system has not accepted, from `unsentStart` on.
     private(set) var unsent: Bytes = []
     private var unsentStart = 0
@@ -111,7 +113,10 @@ final class Socket {
             return unsafe sendmsg(descriptor, &message, Int32(MSG_NOSIGNAL))
         }
         if count < 0, errno != EAGAIN { writeFailure = NetworkError(call: "write") }
-        if count < byteCount { acceptsOutput = false }
+        if count < byteCount {
+            acceptsOutput = false
+            inputPoller.take()?.watchOutput(of: descriptor)
+        }
         return max(0, count)
     }
 }

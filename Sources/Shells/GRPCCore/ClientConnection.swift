@@ -69,7 +69,7 @@ final class ClientConnection {
         self.server = server
         context = server.filterContext
         filter = HTTP2Filter(context, servesHTTP: httpServer != nil, now: server.now)
-        if !socket.attach(to: server.poller, { [self] in server.schedule(self) }) { abort() }
+        if !socket.attach(to: server.poller, reportsStart: false, { [self] in server.schedule(self) }) { abort() }
         preface = context.clientOutput.map(\.self)
         context.clientOutput.removeAll(keepingCapacity: true)
         updateTimer()
@@ -123,7 +123,6 @@ final class ClientConnection {
         pipe?.flush()
         readPipe()
         if filter.isClosed {
-            if hasStreamsToReset { hasStreamsToReset = !filter.resetStreams() }
             discardInput()
         } else if acceptsInput, !socket.hasHungUp || next != .backend {
             // A client could otherwise open and reset streams faster than their messages are handled.
@@ -131,6 +130,7 @@ final class ClientConnection {
         } else if socket.hasHungUp {
             abort()
         }
+        if filter.isClosed, hasStreamsToReset { hasStreamsToReset = !filter.resetStreams() }
         if socket.unsentByteCount == 0 { filter.grantOutput() }
         deliver()
     }

@@ -25,6 +25,9 @@ int martlet_epoll_create(void);
 // Watches a descriptor. Only changes are reported (edge-triggered).
 int martlet_epoll_add(int epoll, int descriptor, bool watches_output);
 
+// Also watches the output of a descriptor that was added without it.
+int martlet_epoll_watch_output(int epoll, int descriptor);
+
 int martlet_epoll_remove(int epoll, int descriptor);
 
 // Writes up to MARTLET_MAX_READY changes to `ready`, and returns their number.
