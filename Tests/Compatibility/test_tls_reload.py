@@ -2,10 +2,12 @@
 
 etcd 3.6.14 checks a certificate only during the handshake."""
 import contextlib
+import os
 import resource
 import shutil
 import socket
 import ssl
+import threading
 import time
 from pathlib import Path
 from typing import Dict, Tuple, Union
@@ -192,3 +194,14 @@ def test_revocation_beside_a_certificate_that_openssl_rejects(tmp_path: Path) ->
         check("the revoked client is closed", watch.is_closed_within(CLOSING_SECONDS), server.log_tail())
         problems = [failure(server.endpoint, "/version", certificates.context(pair=pair)) for pair in (permitted, excluded)]
         check("only the other client can connect, with the server's previous certificate", not problems[0] and problems[1], problems)
+
+
+def test_a_pipe_is_read_only_once(tmp_path: Path) -> None:
+    """A second read of the pipe would block all handshakes."""
+    certificates, pipe = Certificates(str(tmp_path)), tmp_path / "pipe"
+    os.mkfifo(pipe)
+    threading.Thread(target=pipe.write_bytes, args=[Path(certificates.authority.certificate).read_bytes()], daemon=True).start()
+    with SecureServer(certificates, ["--trusted-ca-file", str(pipe)], certificates.authority.issue("client")) as server:
+        pipe.touch()
+        with server.client() as client:
+            client.call("KV/Put", key=b"k")

@@ -115,7 +115,7 @@ final class TLSSession {
         }
         let credentials = Credentials(chain: exchange(&chain, with: []), party: party)
         // The other side can delay the end of its handshake until after a revocation.
-        let version = context.current().version
+        let version = context.store.current(needsIdentity: false)
         if version.number != configuration.version.number,
             case .failure(let rejection) = version.certificates.policy.verify(
                 credentials.chain, of: party, unixSeconds: TLSContext.unixSeconds())

@@ -292,6 +292,33 @@ import X509
         withExtendedLifetime((folder, client)) {}
     }
 
+    @Test(arguments: [false, true]) func anInvalidKeyDoesNotDelayTheOtherIdentity(rotatesServer: Bool) throws {
+        let (server, client, failures) = (try Folder(), try Folder(), Failures())
+        (server.files.clientCertificate, server.files.clientKey) = (client.files.certificate, client.files.key)
+        let store = try CertificateStore(server.files) { failures.append($0) }
+        let (rotated, invalid) = rotatesServer ? (server, client) : (client, server)
+        try invalid.replace(invalid.files.key, "text")
+        try rotated.replace(rotated.files.certificate, TestPEM.certificateB)
+        try rotated.replace(rotated.files.key, TestPEM.keyB)
+        let found = store.current().certificates
+        #expect(found.server?.pem.chain.text == (rotatesServer ? TestPEM.certificateB : TestPEM.certificateA))
+        #expect(found.client?.pem.chain.text == (rotatesServer ? TestPEM.certificateA : TestPEM.certificateB))
+        #expect(failures.all == ["tls: failed to find any PEM data in key input"])
+        withExtendedLifetime((server, client)) {}
+    }
+
+    @Test func aCheckOfThePolicyHidesNoChangeOfTheIdentity() throws {
+        let folder = try Folder(authorities: TestPEM.certificateA)
+        let store = try CertificateStore(folder.files, clock: SimulatedClock()) { _ in }
+        try folder.replace(folder.files.certificate, TestPEM.certificateB)
+        try folder.replace(folder.files.key, TestPEM.keyB)
+        #expect(store.current(needsIdentity: false).number == 0)
+        #expect(store.current().certificates.server?.pem.chain.text == TestPEM.certificateB)
+        try folder.replace(folder.files.authorities, TestPEM.certificateB)
+        #expect(store.current(needsIdentity: false).number == 2)
+        withExtendedLifetime(folder) {}
+    }
+
     @Test(arguments: [("localhost", true), ("LOCALHOST", true), ("127.1", false), ("localhost\0.a", false)])
     func hostsOfPeers(host: String, isAccepted: Bool) async {
         let reason = await withCheckedContinuation { continuation in

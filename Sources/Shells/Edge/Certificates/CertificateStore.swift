@@ -20,9 +20,22 @@ package final class CertificateStore: Sendable {
         package let certificates: Certificates
     }
 
+    private struct Status: Equatable {
+        let identity: [FileStatus?]
+        let policy: [FileStatus?]
+
+        /// - Parameter identity: An earlier status of the certificates and keys; nil to read it.
+        init(_ files: CertificateFiles, identity: [FileStatus?]? = nil) {
+            self.identity =
+                identity
+                ?? [files.certificate, files.key, files.clientCertificate, files.clientKey].map(FileStatus.init)
+            policy = [files.authorities, files.revocations].map(FileStatus.init)
+        }
+    }
+
     private struct State {
         var version: Version
-        var status: [FileStatus?]
+        var status: Status
         /// The reasons why parts of these files are not in use, and the time of the next attempt on the monotonic
         /// clock.
         var failures: [CertificateError] = []
@@ -56,7 +69,7 @@ package final class CertificateStore: Sendable {
         self.clock = clock
         self.reportFailure = reportFailure
         self.reportRejection = reportRejection
-        let status = Self.status(files)
+        let status = Status(files)
         let now = clock.monotonicNanoseconds()
         let version = Version(number: 0, certificates: try Certificates(files))
         state = Mutex(State(version: version, status: status, changeTime: now, confirmationTime: now))
@@ -66,10 +79,12 @@ package final class CertificateStore: Sendable {
     package var requiresClientCertificate: Bool { !files.authorities.isEmpty || files.requiresClientCertificate }
 
     /// Returns the current certificates, after reading the files again if they have changed.
-    package func current() -> Version {
+    ///
+    /// - Parameter needsIdentity: False if only the policy must be current, which saves system calls.
+    package func current(needsIdentity: Bool = true) -> Version {
         let (version, failures) = state.withLock { state -> (Version, [CertificateError]) in
             // The status is taken first, so that a change during the reading is noticed the next time.
-            let status = Self.status(files)
+            let status = Status(files, identity: needsIdentity ? nil : state.status.identity)
             let isChanged = exchange(&state.status, with: status) != status
             let now = clock.monotonicNanoseconds()
             if isChanged { state.changeTime = now }
@@ -91,11 +106,6 @@ package final class CertificateStore: Sendable {
         }
         for failure in failures { reportFailure("\(failure)") }
         return version
-    }
-
-    private static func status(_ files: CertificateFiles) -> [FileStatus?] {
-        [files.certificate, files.key, files.clientCertificate, files.clientKey, files.authorities, files.revocations]
-            .map { FileStatus($0) }
     }
 }
 

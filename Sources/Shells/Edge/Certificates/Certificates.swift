@@ -62,6 +62,8 @@ package struct Certificates: Equatable, Sendable {
     package private(set) var policy: CertificatePolicy
     /// The SHA-256 of the revocation list's file that need not be parsed again. A long one takes seconds.
     private var parsedDigest: Bytes?
+    /// The contents of the files that are pipes, by path. A second read would be empty or block.
+    private var pipedFiles: [String: Bytes] = [:]
 
     /// The validity of the identity that expires first; nil if there is none.
     package var validity: CertificateValidity? {
@@ -76,9 +78,11 @@ package struct Certificates: Equatable, Sendable {
         guard files.clientCertificate.isEmpty == files.clientKey.isEmpty else {
             throw .incompleteClientPair(key: files.clientKey, certificate: files.clientCertificate)
         }
-        (server, client) = try Self.identities(files, known: [])
         policy = CertificatePolicy(clientAuthorities: nil, serverAuthorities: nil)
-        trust(try Self.authorities(files.authorities, acceptsTruncation: true), files)
+        for path in [files.certificate, files.key, files.clientCertificate, files.clientKey, files.authorities]
+        where Self.isPipe(path) { pipedFiles[path] = try read(path) }
+        if let failure = readIdentities(files).first { throw failure }
+        trust(try authorities(files.authorities, acceptsTruncation: true), files)
         do {
             try readRevocations(files.revocations)
         } catch {
@@ -93,20 +97,15 @@ package struct Certificates: Equatable, Sendable {
 
     /// Reads the files again, and returns the reasons why parts of them were not used.
     ///
-    /// The identities, the authorities and the revocations are independent, so that a key that does not match delays no
+    /// Each identity, the authorities and the revocations are independent, so that a key that does not match delays no
     /// revocation. Changes that would lock out clients by accident are not used. They usually result from a file that
     /// is being rewritten in place.
     ///
     /// - Parameter includesRevocations: False to skip the list, which can be long.
     mutating func reload(_ files: CertificateFiles, includesRevocations: Bool) -> [CertificateError] {
-        var failures: [CertificateError] = []
-        do {
-            (server, client) = try Self.identities(files, known: [server, client].compactMap(\.self))
-        } catch {
-            failures.append(error)
-        }
+        var failures = readIdentities(files)
         do throws(CertificateError) {
-            let authorities = try Self.authorities(files.authorities, acceptsTruncation: false)
+            let authorities = try authorities(files.authorities, acceptsTruncation: false)
             if !files.authorities.isEmpty, authorities.isEmpty, policy.clientAuthorities?.isEmpty == false {
                 throw .noAuthorities(path: files.authorities)
             }
@@ -131,24 +130,29 @@ package struct Certificates: Equatable, Sendable {
         policy.serverAuthorities = files.trustsAllServers ? nil : authorities
     }
 
-    /// - Parameter known: Identities whose files need not be parsed again. Verifying a key takes milliseconds.
-    private static func identities(_ files: CertificateFiles, known: [Identity]) throws(CertificateError) -> (
-        server: Identity?, client: Identity?
-    ) {
-        func identity(_ certificatePath: String, _ keyPath: String) throws(CertificateError) -> Identity {
-            let (certificate, key) = (try read(certificatePath), try read(keyPath))
-            let digest = Identity.digest(certificateFile: certificate, keyFile: key)
-            if let unchanged = known.first(where: { $0.digest == digest }) { return unchanged }
-            return try Identity(certificateFile: certificate, keyFile: key)
+    /// Replaces each identity whose files are usable, and returns the errors of the others.
+    private mutating func readIdentities(_ files: CertificateFiles) -> [CertificateError] {
+        var failures: [CertificateError] = []
+        func identity(_ certificatePath: String, _ keyPath: String, previous: Identity?) -> Identity? {
+            do throws(CertificateError) {
+                let (certificate, key) = (try read(certificatePath), try read(keyPath))
+                // Verifying a key takes milliseconds.
+                if previous?.digest == Identity.digest(certificateFile: certificate, keyFile: key) { return previous }
+                return try Identity(certificateFile: certificate, keyFile: key)
+            } catch {
+                failures.append(error)
+                return previous
+            }
         }
-        let server = files.isEmpty ? nil : try identity(files.certificate, files.key)
-        return (server, files.clientKey.isEmpty ? server : try identity(files.clientCertificate, files.clientKey))
+        server = files.isEmpty ? nil : identity(files.certificate, files.key, previous: server)
+        client = files.clientKey.isEmpty ? server : identity(files.clientCertificate, files.clientKey, previous: client)
+        return failures
     }
 
     /// Reads a file of authorities, or those of the system if the path is empty.
     ///
     /// - Parameter acceptsTruncation: True to ignore an incomplete last certificate, like etcd.
-    private static func authorities(_ path: String, acceptsTruncation: Bool) throws(CertificateError)
+    private func authorities(_ path: String, acceptsTruncation: Bool) throws(CertificateError)
         -> TrustedAuthorities
     {
         if path.isEmpty { return SystemAuthorities.all }
@@ -179,7 +183,13 @@ package struct Certificates: Equatable, Sendable {
         policy.revocations = .list(list)
     }
 
-    private static func read(_ path: String) throws(CertificateError) -> Bytes {
+    private static func isPipe(_ path: String) -> Bool {
+        var status = stat()
+        return unsafe stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFIFO
+    }
+
+    private func read(_ path: String) throws(CertificateError) -> Bytes {
+        if let contents = pipedFiles[path] { return contents }
         do throws(DiskError) {
             return try TextFile.readBytes(path)
         } catch {
