@@ -11,7 +11,7 @@ from support.certificates import Authority, credentials
 from support.checks import check
 from support.http2 import SETTINGS, frame
 from support.names import name_server, without_system_authorities
-from support.servers import ETCD, SERVER, Client, Server, free_port, wait_until
+from support.servers import ETCD, RELEASES, SERVER, Client, Server, etcd_program, free_port, is_since, wait_until
 
 DOMAIN = "cluster.test"
 
@@ -217,6 +217,39 @@ def test_discovery_with_tls():
         check("this flag alone selects TLS for an endpoint without a scheme", names(bare) == ["m4"], names(bare))
 
 
+TLS_12 = ["--tls-max-version=TLS1.2"]
+# The service's listener and flags, the member's endpoint, and the keys of both.
+SERVICES = {
+    "TLS 1.2 with P-384": ("https://127.0.0.1:{port}", TLS_12, "https://localhost:{port}", "P-384", "ec"),
+    "TLS 1.2 with ChaCha20": (
+        "https://127.0.0.1:{port}", [*TLS_12, "--cipher-suites=TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256"], "127.0.0.1:{port}", "ec", "ec"),
+    "a member's key of RSA-1024": ("https://127.0.0.1:{port}", [], "https://127.0.0.1:{port}", "ec", "rsa:1024"),
+    "a Unix socket": ("unix://localhost:1", [], "unix://{folder}/localhost:1", None, None),
+    "a Unix socket with TLS": ("unixs://localhost:1", [], "unixs:{folder}/localhost:1", "ec", "ec"),
+}
+
+
+@pytest.mark.parametrize("service", SERVICES)
+def test_connections_to_the_discovery_service(service, tmp_path):
+    """The gRPC core's own client supports none of these services. Each release of etcd with this discovery confirms that it does."""
+    listener, service_flags, endpoint, service_key, member_key = SERVICES[service]
+    member_flags, port, local = [], free_port(), f"127.0.0.1:{free_port()}"
+    if service_key:
+        authority = Authority(str(tmp_path))
+        certificate, key = authority.issue("service", algorithm=service_key)
+        service_flags = [*service_flags, "--cert-file", certificate, "--key-file", key, "--trusted-ca-file", authority.certificate]
+        certificate, key = authority.issue("member", algorithm=member_key)
+        member_flags = ["--discovery-cert", certificate, "--discovery-key", key, "--discovery-cacert", authority.certificate]
+    registry = Server(flags=[*service_flags, "--listen-client-urls", f"http://{local},{listener.format(port=port)}"])
+    registry.endpoint = local
+    with registry, registry.client() as client:
+        for token, binary in enumerate([*(etcd_program(release) for release in RELEASES if is_since(release, "3.6")), SERVER]):
+            client.call("KV/Put", key=f"/_etcd/registry/{token}/_config/size".encode(), value=b"1")
+            flags = ["--discovery-endpoints", endpoint.format(port=port, folder=registry.folder), "--discovery-token", str(token), *member_flags]
+            with DiscoveredMember("m1", f"http://127.0.0.1:{free_port()}", flags, binary) as member:
+                check(f"{binary} finds its cluster", names(member) == ["m1"], member.log_tail())
+
+
 @pytest.mark.parametrize("prefix, flags", [("HTTPS://", []), (" https://", []), ("htps://mistyped:1,https://", ["--discovery-insecure-transport=false"])])
 def test_discovery_sends_no_password_in_plain_text(prefix, flags):
     with socket.create_server(("127.0.0.1", 0)) as registry, contextlib.closing(DiscoveredMember("m1", f"http://127.0.0.1:{free_port()}", [
@@ -227,3 +260,14 @@ def test_discovery_sends_no_password_in_plain_text(prefix, flags):
         with registry.accept()[0] as connection:
             connection.settimeout(30)
             assert connection.recv(1) == b"\x16", "the first record is a TLS handshake"
+
+
+def test_discovery_dials_an_abstract_socket():
+    name = f"martlet-{os.getpid()}"
+    with socket.create_server("\0" + name, family=socket.AF_UNIX) as registry, contextlib.closing(DiscoveredMember(
+            "m1", f"http://127.0.0.1:{free_port()}", ["--discovery-endpoints", f"unix:@{name}", "--discovery-token", "tok"])) as member:
+        member.launch()
+        registry.settimeout(30)
+        with registry.accept()[0] as connection:
+            connection.settimeout(30)
+            assert connection.recv(3) == b"PRI"

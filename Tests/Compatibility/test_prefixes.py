@@ -35,3 +35,14 @@ def test_certificates_and_users(tmp_path):
         tls = ["--cacert", authority.certificate, "--cert", certificate, "--key", key]
         assert "permission denied" in top(server, *tls)
         assert top(server, *tls, ETCDCTL_USER="root:a:b") == [("total", 0, 0)]
+
+
+def test_unix_sockets_with_tls(tmp_path):
+    """As for etcdctl, the certificate must contain the name of the socket's file."""
+    authority = Authority(str(tmp_path))
+    certificate, key = authority.issue("member")
+    server = Server(flags=["--cert-file", certificate, "--key-file", key])
+    server.command += ["--listen-client-urls", f"http://{server.endpoint},unixs://localhost:1,unixs://other:1"]
+    with server:
+        assert top(server, "--cacert", authority.certificate, "--endpoints", f"unixs:{server.folder}/localhost:1") == [("total", 0, 0)]
+        assert "not other" in top(server, "--cacert", authority.certificate, "--endpoints", f"unixs:{server.folder}/other:1")

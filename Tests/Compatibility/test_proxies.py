@@ -14,7 +14,7 @@ import pytest
 from support.checks import check
 from support.http_client import HTTPClient, b64
 from support.ports import Certificates, SecureServer, free_endpoint
-from support.servers import ETCDCTLS, environment, run, wait_until
+from support.servers import ETCDCTLS, MARTLETUTL, Server, environment, run, wait_until
 
 LARGE_VALUE = "0123456789abcdef" * 65_536  # 1 MiB, which exceeds the initial windows and the buffers of the proxies
 
@@ -170,3 +170,22 @@ def test_haproxy(protocols: str, backend: str, certificates: Certificates, tmp_p
         check_grpc(name, frontend, certificates)
         state = member_statistics(statistics)
         check(f"{name}: gRPC and HTTP share one connection to the server", state["connect"] == "1" and int(state["reuse"]) > 5, (state["connect"], state["reuse"]))
+
+
+def test_own_clients_behind_a_proxy_that_closes_each_connection(certificates: Certificates, tmp_path: Path) -> None:
+    """The proxy sends GOAWAY after each request, also between a login and the next call."""
+    frontend, old_frontend, authority = free_endpoint(), free_endpoint(), certificates.authority.certificate
+    certificate, key = certificates.authority.issue("proxy")
+    with SecureServer(certificates) as registry, registry.client() as client, contextlib.closing(Server()) as member:
+        client.call("KV/Put", key=b"/_etcd/registry/t/_config/size", value=b"1")
+        client.call("Auth/UserAdd", name=b"root", password=b"p")
+        client.call("Auth/UserGrantRole", user=b"root", role=b"root")
+        client.call("Auth/AuthEnable")
+        text = NGINX.format(backend=registry.endpoint, frontend=frontend, certificate=certificate, key=key, authority=authority, http="grpc_pass grpcs://grpc")
+        (tmp_path / "nginx.conf").write_text(text.replace("listen ", f"keepalive_requests 1; listen {old_frontend}; listen "))
+        with running("nginx", ["-p", str(tmp_path), "-c", "nginx.conf", "-e", "stderr"], frontend):
+            found = run(MARTLETUTL, "top", "--endpoints", f"http://{old_frontend},{frontend}", "--cacert", authority, "--user", "root:p")
+            check("martletutl skips an endpoint without HTTP/2, and keeps its token", found[0] == 0, found)
+            member.command[-2:] = ["--discovery-endpoints", frontend, "--discovery-token", "t", "--discovery-cacert", authority,
+                                   "--discovery-user", "root", "--discovery-password", "p"]
+            check("discovery has no failed request", "retry connecting" not in member.start().log_tail(100_000), member.log_tail())

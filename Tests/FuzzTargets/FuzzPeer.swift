@@ -143,6 +143,7 @@ private func request(_ input: Bytes) {
 private func peerRequests(_ input: Bytes) {
     _ = PeerReports.readHashRequest(input)
     _ = HTTPEndpoint(input)
+    _ = HTTPEndpoint(clientEndpoint: input.text, isSecure: false)
 }
 
 private func responses(_ input: Bytes) {

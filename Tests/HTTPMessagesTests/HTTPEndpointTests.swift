@@ -20,4 +20,32 @@ import Testing
             #expect(HTTPEndpoint(Bytes(text: bad)) == nil, "\(bad)")
         }
     }
+
+    @Test func endpointsOfTheGRPCClient() {
+        func address(_ text: String) -> HTTPEndpoint.Address? {
+            HTTPEndpoint(clientEndpoint: text, isSecure: false)?.address
+        }
+        for text in ["a:1", "http://a:1", "HTTPS://user:secret@a:1/path?query"] {
+            #expect(address(text) == .host("a", port: 1), "\(text)")
+        }
+        for text in ["[fe80::1%lo]:1", "http://[fe80::1%25lo]:1"] {
+            #expect(address(text) == .host("fe80::1%lo", port: 1), "\(text)")
+        }
+        #expect(address(":1") == .host("localhost", port: 1))
+        for text in ["unix:a@b:1", "unixs://a@b:1"] { #expect(address(text) == .socketFile("a@b:1"), "\(text)") }
+        for text in ["unix:///%61", "unixs:/a?b"] { #expect(address(text) == .socketFile("/a"), "\(text)") }
+        for text in ["a:1", "unixs:a", "unixs:///run/a:1"] {
+            #expect(HTTPEndpoint(clientEndpoint: text, isSecure: true)?.serverName == "a", "\(text)")
+        }
+        for text in ["", "a", "a:", "a:b", "::1", "http://a", "htps://a:1", "unix:", "unixs://"] {
+            #expect(address(text) == nil, "\(text)")
+        }
+    }
+
+    @Test(arguments: [false, true]) func onlySomeSchemesDecideAboutTLS(isConfigured: Bool) {
+        let found = ["HTTPS://a:1", "unixs:a", "http://a:1", "unix:a", "a:1"].map {
+            HTTPEndpoint.usesTLS(clientEndpoint: $0, isConfigured: isConfigured)
+        }
+        #expect(found == [true, true, false, isConfigured, isConfigured])
+    }
 }

@@ -13,6 +13,8 @@ package struct HTTPEndpoint: Hashable, Sendable {
     package let isSecure: Bool
     /// Host and port as written in the URL, for the `Host` header.
     package let authority: String
+    /// The name that the server's certificate must contain; nil if any name is accepted.
+    package let serverName: String?
 
     /// The host; nil for a socket file.
     package var host: String? {
@@ -35,13 +37,53 @@ package struct HTTPEndpoint: Hashable, Sendable {
             else { return nil }
             self.authority = String(authority)
             address = .host(name, port: port)
+            serverName = name
         case "unix", "unixs":
             guard let path = Self.socketPath(rest), !path.isEmpty else { return nil }
             isSecure = scheme == "unixs"
             authority = String(rest)
             address = .socketFile(path)
+            serverName = nil
         default: return nil
         }
+    }
+
+    /// Parses an endpoint of etcd's gRPC client: `host:port`, an HTTP URL with a port, or a path after `unix:` or
+    /// `unixs:` (etcd v3.6 `client/v3/internal/endpoint/endpoint.go`). Returns nil if it is malformed.
+    ///
+    /// - Parameter isSecure: See `usesTLS`.
+    package init?(clientEndpoint text: String, isSecure: Bool) {
+        self.isSecure = isSecure
+        if let scheme = ["unix://", "unixs://", "unix:", "unixs:"].first(where: text.hasPrefix) {
+            let rest = text.dropFirst(scheme.count).prefix { !"?#".contains($0) }
+            // A relative path is the opaque part of a URL, which has no escapes.
+            let path = rest.first == "/" ? PercentEncoding.decode(ArraySlice(rest.utf8)) : String(rest)
+            guard let path, let file = rest.split(separator: "/").last else { return nil }
+            authority = "localhost"
+            address = .socketFile(path)
+            // etcd's client treats the name of the file as a host with an optional port.
+            serverName = String(file.prefix { $0 != ":" })
+            return
+        }
+        let scheme = ["http://", "https://"].first(where: text.lowercased().hasPrefix) ?? ""
+        // etcd's client ignores a user, a path and a query, and dials the local system if the host is empty.
+        var rest = text.dropFirst(scheme.count).prefix { !"/?#".contains($0) }
+        if let end = rest.lastIndex(of: "@") { rest = rest[end...].dropFirst() }
+        authority = (rest.first == ":" ? "localhost" : "") + rest
+        guard let (host, port) = Self.split(authority[...], defaultPort: 0), port != 0,
+            let name = scheme.isEmpty ? String(host) : PercentEncoding.decode(ArraySlice(host.utf8))
+        else { return nil }
+        address = .host(name, port: port)
+        serverName = name
+    }
+
+    /// Returns whether etcd's gRPC client uses TLS for an endpoint (etcd v3.6 `client/v3/client.go`,
+    /// `credentialsForEndpoint`).
+    ///
+    /// - Parameter isConfigured: Whether the client has any setting for TLS.
+    package static func usesTLS(clientEndpoint text: String, isConfigured: Bool) -> Bool {
+        let url = text.lowercased()
+        return url.hasPrefix("https://") || url.hasPrefix("unixs:") || isConfigured && !url.hasPrefix("http://")
     }
 
     /// Returns the file for the text between a URL's `//` and its query; nil if an escape is malformed.

@@ -1,5 +1,6 @@
 internal import ClientAPI
 internal import Edge
+internal import HTTPMessages
 internal import Server
 
 extension ProgramConfiguration {
@@ -180,10 +181,10 @@ extension ProgramConfiguration {
         files.key = flags.text("discovery-key")
         files.authorities = flags.text("discovery-cacert")
         files.trustsAllServers = flags.boolean("discovery-insecure-skip-tls-verify")
-        let endpoint = flags.words("discovery-endpoints").first?.trimmingSpaces().lowercased() ?? ""
+        let endpoint = flags.words("discovery-endpoints").first?.trimmingSpaces() ?? ""
         let areGiven =
             !files.isEmpty || !files.authorities.isEmpty || files.trustsAllServers
             || !flags.boolean("discovery-insecure-transport")
-        return endpoint.hasPrefix("https://") || !endpoint.hasPrefix("http://") && areGiven ? files : nil
+        return HTTPEndpoint.usesTLS(clientEndpoint: endpoint, isConfigured: areGiven) ? files : nil
     }
 }

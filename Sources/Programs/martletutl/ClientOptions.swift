@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import Edge
 internal import EtcdMessages
 internal import GRPCCore
+internal import HTTPMessages
 internal import Platform
 internal import Primitives
 
@@ -52,23 +53,32 @@ struct ClientOptions: ParsableArguments {
         files.authorities = cacert ?? variable("CACERT") ?? ""
         files.certificate = cert ?? variable("CERT") ?? ""
         files.key = key ?? variable("KEY") ?? ""
-        let isSecure = url.hasPrefix("https://") || (!url.hasPrefix("http://") && files != CertificateFiles())
-        let address = try ListenAddress(
-            parsing: String(url.trimmingPrefix("https://").trimmingPrefix("http://").prefix { $0 != "/" }))
-        let client = EtcdClient(address, certificates: isSecure ? try Certificates(files) : nil)
-        defer { client.close() }
+        let isSecure = HTTPEndpoint.usesTLS(clientEndpoint: url, isConfigured: files != CertificateFiles())
+        guard let endpoint = HTTPEndpoint(clientEndpoint: url, isSecure: isSecure) else {
+            throw NetworkError.malformedAddress(url)
+        }
+        let tls = isSecure ? try TLSContext(CertificateStore(files) { _ in }, as: .grpcClient) : nil
+        var credentials: [GRPCMetadataEntry] = []
         if let parts = (user ?? variable("USER"))?.split(separator: ":", maxSplits: 1).map(String.init),
             let name = parts.first
         {
+            // The login has its own connection, because a proxy can close a connection after any request.
+            let client = try EtcdClient(connectingTo: endpoint, tls: tls)
+            defer { client.close() }
             try client.authenticate(user: name, password: parts.dropFirst().first ?? variable("PASSWORD") ?? "")
+            credentials = client.channel.metadata
         }
+        let client = try EtcdClient(connectingTo: endpoint, tls: tls)
+        defer { client.close() }
+        client.channel.metadata = credentials
         return try body(client)
     }
 }
 
 extension EtcdError {
-    /// True if another member or a later attempt may succeed.
+    /// True if another member or a later attempt may succeed. The core reports a server without HTTP/2 as `Internal`.
     var isTemporary: Bool {
-        [.unavailable, .deadlineExceeded, .unknown].contains(code) || message == Self.notSupportedForLearner.message
+        [.unavailable, .deadlineExceeded, .unknown, .internal].contains(code)
+            || message == Self.notSupportedForLearner.message
     }
 }

@@ -8,6 +8,7 @@
 #include <grpc/byte_buffer.h>
 #include <grpc/byte_buffer_reader.h>
 #include <grpc/grpc.h>
+#include <grpc/grpc_posix.h>
 #include <grpc/grpc_security.h>
 #include <grpc/slice.h>
 #include <grpc/slice_buffer.h>
@@ -33,6 +34,12 @@ static inline grpc_slice martlet_slice_sharing(grpc_slice owner, const void *sta
 static inline grpc_arg martlet_integer_argument(const char *key, int value) {
     grpc_arg argument = {.type = GRPC_ARG_INTEGER, .key = (char *)key};
     argument.value.integer = value;
+    return argument;
+}
+
+static inline grpc_arg martlet_text_argument(const char *key, const char *value) {
+    grpc_arg argument = {.type = GRPC_ARG_STRING, .key = (char *)key};
+    argument.value.string = (char *)value;
     return argument;
 }
 

@@ -50,15 +50,22 @@ package struct Dialer: Sendable {
         }
     }
 
+    /// Connects to an endpoint on the calling thread. The connection has no poller.
+    static func connect(to endpoint: HTTPEndpoint, _ settings: Settings) throws(NetworkError) -> Connection {
+        let poller = try Poller()
+        defer { poller.close() }
+        var outcome: Result<Connection, NetworkError>?
+        Dial(to: endpoint, settings, poller) { outcome = $0 }.start()
+        while true {
+            if let outcome { return try outcome.get() }
+            poller.poll(timeoutNanoseconds: .max)
+        }
+    }
+
     /// Connects to an endpoint on the calling thread, and closes the connection. Returns the reason of a failure.
     package static func failure(connectingTo endpoint: HTTPEndpoint, _ settings: Settings) -> NetworkError? {
         do {
-            let poller = try Poller()
-            defer { poller.close() }
-            var outcome: Result<Connection, NetworkError>?
-            Dial(to: endpoint, settings, poller) { outcome = $0 }.start()
-            while outcome == nil { poller.poll(timeoutNanoseconds: .max) }
-            try outcome?.get().close()
+            try connect(to: endpoint, settings).close()
             return nil
         } catch {
             return error
@@ -185,7 +192,7 @@ private final class Dial {
         guard endpoint.isSecure, let tls = settings.tls else { return finish(.success(connection)) }
         abandonAttempts(except: connection)
         restartTimeout(nanoseconds: settings.handshakeNanoseconds)
-        connection.tls = TLSSession(tls, socket: connection.socket, party: .server(host: endpoint.host))
+        connection.tls = TLSSession(tls, socket: connection.socket, party: .server(host: endpoint.serverName))
         continueHandshake(connection, text)
     }
 

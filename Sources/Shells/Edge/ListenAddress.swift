@@ -86,7 +86,7 @@ package enum ListenAddress: Hashable, Sendable, CustomStringConvertible {
 
     /// Removes the file of a closed Unix socket.
     func removeName() {
-        if case .unixSocket(let path) = self { _ = unsafe unlink(path) }
+        if case .unixSocket(let path) = self, !SocketName.isAbstract(path) { _ = unsafe unlink(path) }
     }
 }
 

@@ -23,14 +23,18 @@ struct SocketName {
         _ = unsafe memcpy(&storage, first.pointee.ai_addr, Int(length))
     }
 
+    /// Returns whether a path names a socket in Linux's abstract namespace, as in Go. Such a socket has no file.
+    static func isAbstract(_ path: String) -> Bool { path.utf8.first == UInt8(ascii: "@") }
+
     init(path: String) throws(NetworkError) {
         guard !path.isEmpty, path.utf8.count <= Self.maxPathByteCount, !path.utf8.contains(0) else {
             throw .malformedAddress(path)
         }
         storage.ss_family = sa_family_t(AF_UNIX)
-        length = socklen_t(MemoryLayout<sockaddr_un>.size)
+        let name: Bytes = Self.isAbstract(path) ? [0] + path.utf8.dropFirst() : path.utf8 + [0]
+        length = socklen_t(MemoryLayout<sa_family_t>.size + name.count)
         unsafe withUnsafeMutableBytes(of: &storage) {
-            unsafe $0[MemoryLayout<sa_family_t>.size...].copyBytes(from: path.utf8)
+            unsafe $0[MemoryLayout<sa_family_t>.size...].copyBytes(from: name)
         }
     }
 

@@ -47,16 +47,21 @@ final class TLSConfiguration: @unchecked Sendable {
         else { throw Self.failure() }
         unsafe self.pointer = pointer
         self.version = version
-        self.identity = identity ?? (role == .client ? version.certificates.client : version.certificates.server)
+        self.identity = identity ?? (role.isClient ? version.certificates.client : version.certificates.server)
         identities = RecentIdentities(of: version.certificates.policy)
-        verifiesOtherSide = role == .client || store.requiresClientCertificate
+        verifiesOtherSide = role.isClient || store.requiresClientCertificate
         try configure(store.files.protocols)
         if let identity = self.identity { try use(identity) }
         let mode = verifiesOtherSide ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT : SSL_VERIFY_NONE
         unsafe SSL_CTX_set_verify(pointer, mode, nil)
         unsafe SSL_CTX_set_cert_verify_callback(pointer, { store, _ in unsafe TLSSession.verify(store) }, nil)
-        // Like etcd's, a client offers no protocols.
-        if case .server(let offersHTTP2) = role {
+        switch role {
+        case .client: break
+        case .grpcClient:
+            let protocols = Bytes(text: "\u{2}h2")
+            let hasFailed = unsafe SSL_CTX_set_alpn_protos(pointer, protocols, UInt32(protocols.count)) != 0
+            if hasFailed { throw Self.failure() }
+        case .server(let offersHTTP2):
             if verifiesOtherSide { announce(authorities: version.certificates.policy.authorityNames) }
             negotiateProtocols(offersHTTP2: offersHTTP2)
             limitLists()

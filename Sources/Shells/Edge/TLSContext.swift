@@ -10,7 +10,12 @@ package final class TLSContext: Sendable {
     /// The role of this program in its connections.
     package enum Role: Equatable, Sendable {
         case server(offersHTTP2: Bool)
+        /// A client with HTTP/1. Like etcd's, it offers no protocols.
         case client
+        /// A client that offers HTTP/2, which gRPC servers require.
+        case grpcClient
+
+        var isClient: Bool { self == .client || self == .grpcClient }
     }
 
     private struct Verified {
@@ -49,7 +54,7 @@ package final class TLSContext: Sendable {
 
     /// - Throws: The reason if OpenSSL does not support the certificates, or if a server cannot count its memory.
     package init(_ store: CertificateStore, as role: Role) throws(NetworkError) {
-        guard role == .client || martlet_openssl_has_balance() else {
+        guard role.isClient || martlet_openssl_has_balance() else {
             throw .tls("a preloaded library has used OpenSSL, so the memory of TLS handshakes cannot be limited")
         }
         self.store = store

@@ -1,5 +1,6 @@
 internal import CGRPC
 package import Edge
+internal import HTTPMessages
 package import Primitives
 
 /// A gRPC client with one connection to one server, for tests, benchmarks and tools.
@@ -22,16 +23,31 @@ package final class GRPCClientChannel {
     /// Wakes a poll from any thread.
     package let waker: GRPCWaker
 
-    /// Creates a client for the server at an address. It connects with the first call.
+    /// Creates a client on a tunnel to an endpoint. It never reconnects.
+    convenience init(_ tunnel: Tunnel, to endpoint: HTTPEndpoint) {
+        assertAlways(GRPCLibrary.isStarted)
+        var arguments = ChannelArguments.client
+        arguments.add(endpoint.authority, forKey: GRPC_ARG_DEFAULT_AUTHORITY)
+        arguments.add(endpoint.isSecure ? "https" : "http", forKey: GRPC_ARG_HTTP2_SCHEME)
+        let credentials = unsafe grpc_insecure_credentials_create()
+        defer { unsafe grpc_channel_credentials_release(credentials) }
+        unsafe self.init(
+            owning: arguments.withArguments {
+                unsafe grpc_channel_create_from_fd(endpoint.authority, tunnel.descriptor, credentials, $0)
+            })
+    }
+
+    /// Creates a client with the core's own sockets and TLS, so that tests and benchmarks have a client that is
+    /// independent of the edge. It connects with the first call.
     ///
     /// - Parameters:
     ///   - compressesMessages: True to compress messages with gzip.
     ///   - certificates: Encrypt the connection; nil for a connection without TLS.
-    package init(_ address: ListenAddress, compressesMessages: Bool = false, certificates: Certificates? = nil) {
+    package convenience init(
+        _ address: ListenAddress, compressesMessages: Bool = false, certificates: Certificates? = nil
+    ) {
         assertAlways(GRPCLibrary.isStarted)
-        var arguments = ChannelArguments()
-        arguments.add(-1, forKey: GRPC_ARG_MAX_RECEIVE_MESSAGE_LENGTH)
-        arguments.add(-1, forKey: GRPC_ARG_MAX_SEND_MESSAGE_LENGTH)
+        var arguments = ChannelArguments.client
         // Use a separate connection, without proxies, settings from DNS or automatic retries.
         arguments.add(1, forKey: GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL)
         arguments.add(0, forKey: GRPC_ARG_ENABLE_HTTP_PROXY)
@@ -50,6 +66,10 @@ package final class GRPCClientChannel {
             unsafe grpc_channel_create("dns:///\(address)", credentials, arguments)
         }
         unsafe grpc_channel_credentials_release(credentials)
+        unsafe self.init(owning: channel)
+    }
+
+    private init(owning channel: OpaquePointer?) {
         guard let channel = unsafe channel, let queue = unsafe grpc_completion_queue_create_for_next(nil) else {
             unreachable("the core creates channels and queues, or ends the process")
         }
@@ -60,11 +80,6 @@ package final class GRPCClientChannel {
 
     deinit {
         assertAlways(isClosed, "a channel must be closed")
-    }
-
-    /// True if the channel has completed the handshakes of a connection, and has not seen its end.
-    package var isConnected: Bool {
-        unsafe !isClosed && grpc_channel_check_connectivity_state(channel, 0) == GRPC_CHANNEL_READY
     }
 
     /// Cancels all calls and frees all resources. Repeated calls have no effect.

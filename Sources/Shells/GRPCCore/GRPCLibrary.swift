@@ -63,6 +63,7 @@ package enum GRPCLog {
 /// Settings of a server or a client channel in the core's format.
 struct ChannelArguments {
     private var entries: [(key: String, value: Int32)] = []
+    private var texts: [(key: String, value: String)] = []
 
     init() {
         // Disables unused statistics.
@@ -84,6 +85,18 @@ struct ChannelArguments {
         return arguments
     }()
 
+    /// The settings of all clients, whose messages have no limit.
+    static let client = {
+        var arguments = ChannelArguments()
+        arguments.add(-1, forKey: GRPC_ARG_MAX_RECEIVE_MESSAGE_LENGTH)
+        arguments.add(-1, forKey: GRPC_ARG_MAX_SEND_MESSAGE_LENGTH)
+        return arguments
+    }()
+
+    mutating func add(_ value: String, forKey key: String) {
+        texts.append((key, value))
+    }
+
     mutating func add(_ value: Int32, forKey key: String) {
         entries.append((key, value))
     }
@@ -91,7 +104,11 @@ struct ChannelArguments {
     /// Calls `body` with the arguments, which are valid until it returns.
     func withArguments<Result>(_ body: (UnsafePointer<grpc_channel_args>) -> Result) -> Result {
         var arguments = unsafe entries.map { unsafe martlet_integer_argument(gpr_strdup($0.key), $0.value) }
-        defer { unsafe arguments.forEach { unsafe gpr_free($0.key) } }
+        unsafe arguments += texts.map { unsafe martlet_text_argument(gpr_strdup($0.key), gpr_strdup($0.value)) }
+        defer {
+            unsafe arguments.forEach { unsafe gpr_free($0.key) }
+            unsafe arguments.suffix(texts.count).forEach { unsafe gpr_free($0.value.string) }
+        }
         return unsafe arguments.withUnsafeMutableBufferPointer { buffer in
             var list = unsafe grpc_channel_args(num_args: buffer.count, args: buffer.baseAddress)
             return unsafe body(&list)

@@ -4,8 +4,8 @@ internal import Platform
 internal import Primitives
 internal import X509
 
-/// Creates the credentials of a client that uses TLS. The core performs the handshake, and `CertificatePolicy` decides
-/// about the server, as on all other connections.
+/// Creates the credentials of a test's or a benchmark's client. The core performs the handshake, and
+/// `CertificatePolicy` decides about the server.
 enum TLSChannelCredentials {
     private final class Verifier {
         let policy: CertificatePolicy

@@ -46,7 +46,8 @@ organizationName = optional
         """Creates a certificate for servers and clients. It has no common name if `common_name` is empty. Returns the paths of the certificate and its key."""
         with open(os.path.join(self.folder, f"{name}.ext"), "w", encoding="ascii") as file:
             file.write(f"subjectAltName = {hosts}\nextendedKeyUsage = serverAuth, clientAuth\n")
-        options = ["ec", "-pkeyopt", "ec_paramgen_curve:prime256v1"] if algorithm == "ec" else [algorithm]
+        curve = {"ec": "P-256", "P-384": "P-384"}.get(algorithm)
+        options = ["ec", "-pkeyopt", f"ec_paramgen_curve:{curve}"] if curve else [algorithm]
         subject = "/O=nameless" if common_name == "" else f"/CN={common_name or name}"
         openssl("req", "-newkey", *options, "-nodes", "-utf8", "-subj", subject, "-keyout", f"{name}.key", "-out", f"{name}.csr", cwd=self.folder)
         now = time.time()

@@ -1,5 +1,6 @@
 package import Edge
 package import EtcdMessages
+package import HTTPMessages
 package import Primitives
 
 /// A client for etcd's gRPC API, based on the gRPC C core, for tests, benchmarks and tools. It has one connection and
@@ -17,17 +18,54 @@ package final class EtcdClient {
     package let channel: GRPCClientChannel
     /// Timeout of unary calls, in nanoseconds.
     package var timeoutNanoseconds: UInt64 = 10_000_000_000
+    /// Nil if the core has its own socket.
+    private let tunnel: Tunnel?
 
-    /// Creates a client for the server at an address. It connects with the first call.
+    /// Connects to an endpoint through the edge, and waits for the connection. The client never reconnects.
+    ///
+    /// - Parameters:
+    ///   - tls: A context with the role `grpcClient`, which a secure endpoint requires.
+    ///   - dialNanoseconds: Timeout of the lookup with the TCP handshake, and that of the TLS handshake.
+    /// - Throws: `DeadlineExceeded` after a timeout, and otherwise `Unavailable` with the reason.
+    package init(
+        connectingTo endpoint: HTTPEndpoint, tls: TLSContext?, dialNanoseconds: UInt64 = 10_000_000_000
+    ) throws(EtcdError) {
+        var settings = Dialer.Settings(tls: tls)
+        settings.connectNanoseconds = dialNanoseconds
+        settings.handshakeNanoseconds = dialNanoseconds
+        do {
+            let tunnel = try Tunnel(to: endpoint, settings)
+            self.tunnel = tunnel
+            channel = GRPCClientChannel(tunnel, to: endpoint)
+        } catch {
+            throw Self.error(for: error)
+        }
+    }
+
+    /// Creates a client with the core's own socket, for tests and benchmarks. It connects with the first call.
     ///
     /// - Parameter certificates: Encrypt the connection; nil for a connection without TLS.
     package init(_ address: ListenAddress, certificates: Certificates? = nil) {
         channel = GRPCClientChannel(address, certificates: certificates)
+        tunnel = nil
+    }
+
+    private static func error(for failure: NetworkError) -> EtcdError {
+        EtcdError(failure == .timeout ? .deadlineExceeded : .unavailable, "connection error: \(failure)")
+    }
+
+    /// Returns the error of a call. The core does not know why a tunnel has failed, for example with a TLS alert.
+    private func error(for status: GRPCStatus) -> EtcdError {
+        guard status.error.code == .unavailable, let failure = tunnel?.failure, failure != .closed else {
+            return status.error
+        }
+        return Self.error(for: failure)
     }
 
     /// Ends all calls and frees the connection. Every client must be closed.
     package func close() {
         channel.close()
+        tunnel?.close()
     }
 
     /// Logs in as a user. Later calls send the user's token.
@@ -49,7 +87,7 @@ package final class EtcdClient {
         _ path: String, _ request: Request, returning: Response.Type = Response.self
     ) -> Result<Response, EtcdError> {
         channel.call(path, message: request.encoded(), timeoutNanoseconds: timeoutNanoseconds)
-            .mapError(\.error)
+            .mapError(error(for:))
             .flatMap(Self.decode)
     }
 

@@ -33,8 +33,8 @@ public struct RegistrySettings: Equatable, Sendable {
     public var endpoints: [String]
     /// Identifies the new cluster (`--discovery-token`).
     public var token: String
-    /// Timeout of a request in nanoseconds: the sum of `--discovery-dial-timeout` and `--discovery-request-timeout`, as
-    /// a request may have to connect first.
+    /// Timeout in nanoseconds of a request and of the first connection attempt: the sum of `--discovery-dial-timeout`
+    /// and `--discovery-request-timeout`.
     public var requestTimeoutNanoseconds: UInt64 = 7_000_000_000
     /// Certificates for TLS; nil for connections without TLS (`--discovery-cert` and others).
     package var certificates: CertificateFiles?

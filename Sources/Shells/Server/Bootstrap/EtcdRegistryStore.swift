@@ -1,67 +1,49 @@
 internal import Edge
 internal import EtcdMessages
 internal import GRPCCore
+internal import HTTPMessages
 internal import Primitives
 
 /// A registry in another etcd cluster.
 final class EtcdRegistryStore {
-    private let settings: RegistrySettings
-    private let certificates: Certificates?
-    private let addresses: [ListenAddress]
-    /// One for each address.
-    private var clients: [EtcdClient] = []
-    /// Index of the client to try first: the last one that succeeded.
-    private var current = 0
+    /// Maximum timeout of a connection attempt in nanoseconds.
+    private static let maxDialNanoseconds: UInt64 = 60_000_000_000
 
-    /// Creates the clients, which connect with the first request.
+    private let settings: RegistrySettings
+    private let tls: TLSContext?
+    private let endpoints: [HTTPEndpoint]
+    /// Index of the endpoint to try first: the last one that succeeded.
+    private var current = 0
+    /// The client of that endpoint; nil until a request needs it.
+    private var client: EtcdClient?
+    /// The metadata with the user's token; empty before the login.
+    private var credentials: [GRPCMetadataEntry] = []
+    /// Timeout of a connection attempt in nanoseconds. It doubles if no endpoint succeeds and one has timed out, so
+    /// that a slow lookup or handshake can complete.
+    private var dialNanoseconds: UInt64
+
+    /// Creates a store that connects with the first request.
     ///
     /// - Throws: If all endpoints are malformed, or if the certificates are invalid.
     init(_ settings: RegistrySettings) throws(BootstrapError) {
-        var certificates: Certificates?
-        do throws(CertificateError) {
-            if let files = settings.certificates { certificates = try Certificates(files) }
+        self.settings = settings
+        do {
+            tls = try settings.certificates.map { try TLSContext(CertificateStore($0) { _ in }, as: .grpcClient) }
         } catch {
             throw BootstrapError("\(error)")
         }
-        self.settings = settings
-        self.certificates = certificates
         // For etcd's client, a malformed endpoint is merely unreachable.
-        var addresses = settings.endpoints.compactMap { try? Self.address($0) }
-        if addresses.isEmpty, let endpoint = settings.endpoints.first { addresses = [try Self.address(endpoint)] }
-        self.addresses = addresses
-        clients = addresses.map(makeClient)
+        endpoints = settings.endpoints.compactMap {
+            HTTPEndpoint(clientEndpoint: $0.trimmingSpaces(), isSecure: settings.certificates != nil)
+        }
+        if endpoints.isEmpty, let text = settings.endpoints.first {
+            throw BootstrapError("--discovery-endpoints: \(NetworkError.malformedAddress(text))")
+        }
+        dialNanoseconds = min(settings.requestTimeoutNanoseconds, Self.maxDialNanoseconds)
     }
 
-    private func makeClient(_ address: ListenAddress) -> EtcdClient {
-        let client = EtcdClient(address, certificates: certificates)
-        client.timeoutNanoseconds = settings.requestTimeoutNanoseconds
-        return client
-    }
-
-    /// Closes all connections. Must be called.
-    func close() {
-        for client in clients { client.close() }
-        clients = []
-    }
-
-    private static func address(_ endpoint: String) throws(BootstrapError) -> ListenAddress {
-        var text = endpoint.trimmingSpaces()
-        if text.hasPrefix("unix:") || text.hasPrefix("unixs:") {
-            throw BootstrapError("--discovery-endpoints: \(endpoint) is not supported: this version requires TCP")
-        }
-        for scheme in ["http://", "https://"] where text.lowercased().hasPrefix(scheme) {
-            text.removeFirst(scheme.count)
-        }
-        // etcd's client ignores a user, a path and a query, and dials the local system if the host is empty.
-        text = String(text.prefix { !"/?#".contains($0) })
-        if let end = text.lastIndex(of: "@") { text.removeSubrange(...end) }
-        if text.hasPrefix(":") { text = "localhost" + text }
-        do throws(NetworkError) {
-            return try ListenAddress(parsing: text)
-        } catch {
-            throw BootstrapError("--discovery-endpoints: \(error)")
-        }
-    }
+    /// Closes the connection. Must be called after the last request.
+    func close() { client.take()?.close() }
 
     func read(_ key: Bytes, isPrefix: Bool) throws(EtcdError) -> [KeyValue] {
         var request = RangeRequest()
@@ -83,26 +65,42 @@ final class EtcdRegistryStore {
         _ path: String, _ request: Request
     ) throws(EtcdError) -> Response {
         var failure = EtcdError(.unavailable, "there are no endpoints")
-        for _ in clients {
-            let client = clients[current]
+        var hasTimedOut = false
+        for _ in endpoints {
             do throws(EtcdError) {
-                if !settings.user.isEmpty, client.channel.metadata.isEmpty {
-                    try client.authenticate(user: settings.user, password: settings.password)
+                if !settings.user.isEmpty, credentials.isEmpty {
+                    credentials = try withClient { client throws(EtcdError) in
+                        try client.authenticate(user: settings.user, password: settings.password)
+                        return client.channel.metadata
+                    }
                 }
-                let result: Result<Response, EtcdError> = client.call(path, request)
-                return try result.get()
+                return try withClient { client throws(EtcdError) in try client.call(path, request).get() }
             } catch {
                 failure = error
-                // The token may have expired. The next request authenticates again.
-                client.channel.metadata = []
-                // The core would keep a silent connection forever. A slow lookup or handshake may continue.
-                if error.code == .deadlineExceeded, client.channel.isConnected {
-                    client.close()
-                    clients[current] = makeClient(addresses[current])
-                }
-                current = (current + 1) % clients.count
+                hasTimedOut = hasTimedOut || error.code == .deadlineExceeded
+                // The connection may be silent, or the token may have expired.
+                close()
+                credentials = []
+                current = (current + 1) % endpoints.count
             }
         }
+        if hasTimedOut { dialNanoseconds = min(2 * dialNanoseconds, Self.maxDialNanoseconds) }
         throw failure
+    }
+
+    /// Makes an idempotent call to the current endpoint. If a used connection fails, the call is repeated on a new one,
+    /// because servers and proxies can close a connection after any request.
+    private func withClient<Value>(_ call: (EtcdClient) throws(EtcdError) -> Value) throws(EtcdError) -> Value {
+        do throws(EtcdError) {
+            if let client { return try call(client) }
+        } catch {
+            guard error.code != .deadlineExceeded else { throw error }
+            close()
+        }
+        let client = try EtcdClient(connectingTo: endpoints[current], tls: tls, dialNanoseconds: dialNanoseconds)
+        self.client = client
+        client.timeoutNanoseconds = settings.requestTimeoutNanoseconds
+        client.channel.metadata = credentials
+        return try call(client)
     }
 }
