@@ -16,6 +16,14 @@ import Testing
         }
     }
 
+    @Test func aSuccessWithoutAResponseIsAnError() throws {
+        try withServer { _, client in
+            let result = client.call(TestMethod.count.path, message: Bytes(text: "0"))
+            let status = #expect(throws: GRPCStatus.self) { try result.get() }
+            #expect(status?.error.code == .internal)
+        }
+    }
+
     @Test func aCallWithoutAMessageIsRejected() throws {
         try withServer { server, client in
             let call = client.openStream(TestMethod.echo.path)

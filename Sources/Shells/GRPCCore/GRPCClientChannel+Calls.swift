@@ -12,12 +12,13 @@ extension GRPCClientChannel {
         _ path: String, message: Bytes, metadata: [GRPCMetadataEntry] = [], timeoutNanoseconds: UInt64 = 10_000_000_000
     ) -> Result<Bytes, GRPCStatus> {
         let call = startUnary(path, message: message, metadata: metadata, timeoutNanoseconds: timeoutNanoseconds)
-        var response = Bytes()
+        var response: Result<Bytes, GRPCStatus> = .failure(
+            GRPCStatus(code: StatusCode.internal.rawValue, message: Bytes(text: "the server has sent no response")))
         while true {
             // The core ends the call after the timeout.
             switch nextEvent(of: call, timeoutNanoseconds: .max) {
-            case .message(let message)?: response = message
-            case .ended(let status)?: return status.isSuccess ? .success(response) : .failure(status)
+            case .message(let message)?: response = .success(message)
+            case .ended(let status)?: return status.isSuccess ? response : .failure(status)
             case .sent?, nil: continue
             }
         }
