@@ -1,5 +1,6 @@
 """Statistics of prefixes: `martletutl top` and the metrics."""
 import json
+from pathlib import Path
 
 from support.certificates import Authority, credentials
 from support.servers import MARTLETUTL, Server, run
@@ -35,6 +36,8 @@ def test_certificates_and_users(tmp_path):
         tls = ["--cacert", authority.certificate, "--cert", certificate, "--key", key]
         assert "permission denied" in top(server, *tls)
         assert top(server, *tls, ETCDCTL_USER="root:a:b") == [("total", 0, 0)]
+        piped = [*tls, "--cacert", "/dev/stdin", "--endpoints", f"127.0.0.1:1,{server.endpoint}", "--user", "root:a:b"]
+        assert top(server, *piped, stdin=Path(authority.certificate).read_text("ascii")) == [("total", 0, 0)]
 
 
 def test_unix_sockets_with_tls(tmp_path):

@@ -5,6 +5,7 @@ internal import GRPCCore
 internal import HTTPMessages
 internal import Platform
 internal import Primitives
+internal import Synchronization
 
 /// Options of the commands that call a running cluster, with the names and variables of etcdctl.
 struct ClientOptions: ParsableArguments {
@@ -48,6 +49,17 @@ struct ClientOptions: ParsableArguments {
         throw failure
     }
 
+    /// The contexts of earlier calls. A file can be a pipe, which can be read only once.
+    private static let contexts = Mutex<[CertificateFiles: TLSContext]>([:])
+
+    private static func context(for files: CertificateFiles) throws -> TLSContext {
+        try contexts.withLock { contexts in
+            let context = try contexts[files] ?? TLSContext(CertificateStore(files) { _ in }, as: .grpcClient)
+            contexts[files] = context
+            return context
+        }
+    }
+
     private func withClient<Result>(_ url: String, _ body: (EtcdClient) throws -> Result) throws -> Result {
         var files = CertificateFiles()
         files.authorities = cacert ?? variable("CACERT") ?? ""
@@ -57,7 +69,7 @@ struct ClientOptions: ParsableArguments {
         guard let endpoint = HTTPEndpoint(clientEndpoint: url, isSecure: isSecure) else {
             throw NetworkError.malformedAddress(url)
         }
-        let tls = isSecure ? try TLSContext(CertificateStore(files) { _ in }, as: .grpcClient) : nil
+        let tls = isSecure ? try Self.context(for: files) : nil
         var credentials: [GRPCMetadataEntry] = []
         if let parts = (user ?? variable("USER"))?.split(separator: ":", maxSplits: 1).map(String.init),
             let name = parts.first
