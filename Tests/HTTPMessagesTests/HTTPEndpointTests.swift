@@ -31,7 +31,7 @@ import Testing
         for text in ["[fe80::1%lo]:1", "http://[fe80::1%25lo]:1"] {
             #expect(address(text) == .host("fe80::1%lo", port: 1), "\(text)")
         }
-        #expect(address(":1") == .host("localhost", port: 1))
+        for text in [":1", "[]:1"] { #expect(address(text) == .host("localhost", port: 1), "\(text)") }
         for text in ["unix:a@b:1", "unixs://a@b:1"] { #expect(address(text) == .socketFile("a@b:1"), "\(text)") }
         for text in ["unix:///%61", "unixs:/a?b"] { #expect(address(text) == .socketFile("/a"), "\(text)") }
         for text in ["a:1", "unixs:a", "unixs:///run/a:1"] {

@@ -69,6 +69,7 @@ package struct HTTPEndpoint: Hashable, Sendable {
         // etcd's client ignores a user, a path and a query, and dials the local system if the host is empty.
         var rest = text.dropFirst(scheme.count).prefix { !"/?#".contains($0) }
         if let end = rest.lastIndex(of: "@") { rest = rest[end...].dropFirst() }
+        rest.trimPrefix("[]")
         authority = (rest.first == ":" ? "localhost" : "") + rest
         guard let (host, port) = Self.split(authority[...], defaultPort: 0), port != 0,
             let name = scheme.isEmpty ? String(host) : PercentEncoding.decode(ArraySlice(host.utf8))

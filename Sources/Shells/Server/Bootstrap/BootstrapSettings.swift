@@ -33,8 +33,8 @@ public struct RegistrySettings: Equatable, Sendable {
     public var endpoints: [String]
     /// Identifies the new cluster (`--discovery-token`).
     public var token: String
-    /// Timeout in nanoseconds of a request and of the first connection attempt: the sum of `--discovery-dial-timeout`
-    /// and `--discovery-request-timeout`.
+    /// Timeout of a request in nanoseconds: the sum of `--discovery-dial-timeout` and `--discovery-request-timeout`. It
+    /// also limits the first attempt to connect to one of several endpoints.
     public var requestTimeoutNanoseconds: UInt64 = 7_000_000_000
     /// Certificates for TLS; nil for connections without TLS (`--discovery-cert` and others).
     package var certificates: CertificateFiles?

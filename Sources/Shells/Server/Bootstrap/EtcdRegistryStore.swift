@@ -6,6 +6,8 @@ internal import Primitives
 
 /// A registry in another etcd cluster.
 final class EtcdRegistryStore {
+    /// Minimum timeout in nanoseconds of a connection attempt that delays no other endpoint, as in grpc-go.
+    private static let soleDialNanoseconds: UInt64 = 20_000_000_000
     /// Maximum timeout of a connection attempt in nanoseconds.
     private static let maxDialNanoseconds: UInt64 = 60_000_000_000
 
@@ -39,7 +41,8 @@ final class EtcdRegistryStore {
         if endpoints.isEmpty, let text = settings.endpoints.first {
             throw BootstrapError("--discovery-endpoints: \(NetworkError.malformedAddress(text))")
         }
-        dialNanoseconds = min(settings.requestTimeoutNanoseconds, Self.maxDialNanoseconds)
+        let minimum = endpoints.count == 1 ? Self.soleDialNanoseconds : 0
+        dialNanoseconds = min(max(settings.requestTimeoutNanoseconds, minimum), Self.maxDialNanoseconds)
     }
 
     /// Closes the connection. Must be called after the last request.
