@@ -3,6 +3,7 @@
 `Scripts/bench --only attacks` compares the latency and the memory with those of etcd."""
 import contextlib
 import gzip
+import os
 import socket
 import threading
 from typing import Iterator
@@ -10,8 +11,9 @@ from typing import Iterator
 import pytest
 
 from support.attacks import ATTACKS, FRAME_SIZE, START
+from support.capacity import WITH_LITTLE_MEMORY, PlainServer
 from support.checks import check, note
-from support.http2 import ACK, DATA, END_HEADERS, HEADERS, REQUEST, SETTINGS, frame, headers, message
+from support.http2 import ACK, DATA, END_HEADERS, HEADERS, PREFACE, REQUEST, SETTINGS, frame, headers, message
 from support.http2_client import HTTP2Client
 from support.servers import SERVER, Server, wait_until
 from support.under_attack import CASES, Files, create_files, under_attack
@@ -32,6 +34,34 @@ def test_attack(title: str, files: Files) -> None:
     note(f"{title}: {outcome.memory >> 20} MB; {outcome.summary}")
     check(f"{title}: all requests of another client succeed", outcome.is_available, outcome.summary)
     check(f"{title}: at most {limit} MB", outcome.memory >> 20 <= limit, f"{outcome.memory >> 20} MB: {outcome.regions}")
+
+
+def test_unread_acknowledgements_with_little_memory() -> None:
+    """Small segments keep the system's buffers small, so that the acknowledgements stay in the server. Its budget for connections is 128 MiB."""
+    with PlainServer(WITH_LITTLE_MEMORY) as server, contextlib.ExitStack() as stack:
+        host, port = server.endpoint.split(":")
+        data = memoryview(PREFACE + frame(SETTINGS, 0, 0) * 130_000)
+        unsent = {stack.enter_context(socket.socket()): data for _ in range(800)}
+        for connection in unsent:
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 2048)
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 536)
+            connection.connect((host, int(port)))
+            connection.setblocking(False)
+
+        def descriptor_count() -> int:
+            return len(os.listdir(f"/proc/{server.process.pid}/fd"))
+
+        def send_and_count() -> int:
+            for connection, rest in unsent.items():
+                with contextlib.suppress(BlockingIOError, ConnectionError):
+                    unsent[connection] = rest[connection.send(rest):]
+            return descriptor_count()
+
+        assert wait_until(lambda: descriptor_count() > len(unsent))
+        check("the server closes most connections", wait_until(lambda: send_and_count() <= 250, 120), descriptor_count())
+        megabytes = server.memory("VmHWM") >> 20
+        note(f"unread acknowledgements: {megabytes} MB")
+        check("at most 300 MB", megabytes <= 300, f"{megabytes} MB")
 
 
 def test_expensive_turns_leave_time_for_a_proxy() -> None:

@@ -54,6 +54,12 @@ final class Socket {
 
     var unsentByteCount: Int { unsent.count - unsentStart }
 
+    /// Frees the output that the system has not accepted.
+    func dropOutput() {
+        unsent = []
+        unsentStart = 0
+    }
+
     /// Adds bytes to the output of the next `flush`.
     func append(_ bytes: UnsafeRawBufferPointer) {
         if writeFailure == nil { unsafe unsent.append(contentsOf: bytes) }
@@ -92,7 +98,7 @@ final class Socket {
             unsent.removeAll(keepingCapacity: unsent.capacity <= Self.keptByteCount)
             unsentStart = 0
         } else if unsentStart > unsentByteCount {
-            // A new buffer, because no budget counts the capacity of the old one.
+            // A new buffer, because the old one would keep its capacity.
             unsent = Bytes(unsent[exchange(&unsentStart, with: 0)...])
         }
     }

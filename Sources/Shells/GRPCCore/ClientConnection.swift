@@ -75,12 +75,12 @@ final class ClientConnection {
         updateTimer()
     }
 
-    /// Estimated memory in bytes of the connection, with its requests and its unsent output; 0 once they are being
-    /// released.
+    /// Estimated memory in bytes of the connection, with its requests and its unsent output. Once the requests are
+    /// being released, only the output counts.
     var usedByteCount: Int {
-        guard !filter.isClosed else { return 0 }
+        guard !filter.isClosed else { return socket.outputBufferByteCount }
         return baseByteCount + filter.keptByteCount + filter.usedByteCount + input.count
-            + (endpoint?.inputByteCount ?? 0) + socket.unsentByteCount + (pipe?.unsentByteCount ?? 0)
+            + (endpoint?.inputByteCount ?? 0) + socket.outputBufferByteCount + (pipe?.outputBufferByteCount ?? 0)
     }
 
     /// Memory in bytes of a new connection with gRPC 1.51. A hostile client can reach about twice as much with its
@@ -287,6 +287,10 @@ final class ClientConnection {
     /// Closes the connection because it uses too much memory.
     func evict() {
         filter.close(.enhanceYourCalm, text: "too_much_memory")
+        deliver()
+        // A client that does not read would keep its output in memory while the connection lingers.
+        guard socket.unsentByteCount > 0 else { return }
+        abort()
         deliver()
     }
 
