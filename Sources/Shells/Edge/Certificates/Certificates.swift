@@ -62,8 +62,9 @@ package struct Certificates: Equatable, Sendable {
     package private(set) var policy: CertificatePolicy
     /// The SHA-256 of the revocation list's file that need not be parsed again. A long one takes seconds.
     private var parsedDigest: Bytes?
-    /// The contents of the files that are pipes, by path. A second read would be empty or block.
-    private var pipedFiles: [String: Bytes] = [:]
+    /// Whether the authorities come from a pipe, whose second read would be empty or block. etcd reads them only at its
+    /// start, unlike the other files.
+    private let hasPipedAuthorities: Bool
 
     /// The validity of the identity that expires first; nil if there is none.
     package var validity: CertificateValidity? {
@@ -79,10 +80,9 @@ package struct Certificates: Equatable, Sendable {
             throw .incompleteClientPair(key: files.clientKey, certificate: files.clientCertificate)
         }
         policy = CertificatePolicy(clientAuthorities: nil, serverAuthorities: nil)
-        for path in [files.certificate, files.key, files.clientCertificate, files.clientKey, files.authorities]
-        where Self.isPipe(path) { pipedFiles[path] = try read(path) }
+        hasPipedAuthorities = Self.isPipe(files.authorities)
         if let failure = readIdentities(files).first { throw failure }
-        trust(try authorities(files.authorities, acceptsTruncation: true), files)
+        trust(try Self.authorities(files.authorities, acceptsTruncation: true), files)
         do {
             try readRevocations(files.revocations)
         } catch {
@@ -104,12 +104,8 @@ package struct Certificates: Equatable, Sendable {
     /// - Parameter includesRevocations: False to skip the list, which can be long.
     mutating func reload(_ files: CertificateFiles, includesRevocations: Bool) -> [CertificateError] {
         var failures = readIdentities(files)
-        do throws(CertificateError) {
-            let authorities = try authorities(files.authorities, acceptsTruncation: false)
-            if !files.authorities.isEmpty, authorities.isEmpty, policy.clientAuthorities?.isEmpty == false {
-                throw .noAuthorities(path: files.authorities)
-            }
-            trust(authorities, files)
+        do {
+            if !hasPipedAuthorities { try reloadAuthorities(files) }
         } catch {
             failures.append(error)
         }
@@ -125,6 +121,14 @@ package struct Certificates: Equatable, Sendable {
         return failures
     }
 
+    private mutating func reloadAuthorities(_ files: CertificateFiles) throws(CertificateError) {
+        let authorities = try Self.authorities(files.authorities, acceptsTruncation: false)
+        if !files.authorities.isEmpty, authorities.isEmpty, policy.clientAuthorities?.isEmpty == false {
+            throw .noAuthorities(path: files.authorities)
+        }
+        trust(authorities, files)
+    }
+
     private mutating func trust(_ authorities: TrustedAuthorities, _ files: CertificateFiles) {
         policy.clientAuthorities = files.requiresClientCertificate || !files.authorities.isEmpty ? authorities : nil
         policy.serverAuthorities = files.trustsAllServers ? nil : authorities
@@ -135,7 +139,7 @@ package struct Certificates: Equatable, Sendable {
         var failures: [CertificateError] = []
         func identity(_ certificatePath: String, _ keyPath: String, previous: Identity?) -> Identity? {
             do throws(CertificateError) {
-                let (certificate, key) = (try read(certificatePath), try read(keyPath))
+                let (certificate, key) = (try Self.read(certificatePath), try Self.read(keyPath))
                 // Verifying a key takes milliseconds.
                 if previous?.digest == Identity.digest(certificateFile: certificate, keyFile: key) { return previous }
                 return try Identity(certificateFile: certificate, keyFile: key)
@@ -152,7 +156,7 @@ package struct Certificates: Equatable, Sendable {
     /// Reads a file of authorities, or those of the system if the path is empty.
     ///
     /// - Parameter acceptsTruncation: True to ignore an incomplete last certificate, like etcd.
-    private func authorities(_ path: String, acceptsTruncation: Bool) throws(CertificateError)
+    private static func authorities(_ path: String, acceptsTruncation: Bool) throws(CertificateError)
         -> TrustedAuthorities
     {
         if path.isEmpty { return SystemAuthorities.all }
@@ -188,8 +192,7 @@ package struct Certificates: Equatable, Sendable {
         return unsafe stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFIFO
     }
 
-    private func read(_ path: String) throws(CertificateError) -> Bytes {
-        if let contents = pipedFiles[path] { return contents }
+    private static func read(_ path: String) throws(CertificateError) -> Bytes {
         do throws(DiskError) {
             return try TextFile.readBytes(path)
         } catch {
