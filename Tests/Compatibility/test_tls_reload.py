@@ -20,7 +20,7 @@ from support.checks import check
 from support.http2_client import HTTP2Client
 from support.http_client import HTTPClient
 from support.ports import Certificates, SecureServer
-from support.servers import wait_until
+from support.servers import RELEASES, SERVER, Server, etcd_program, wait_until
 from support.variants import der
 
 WATCH = "Watch/Watch"
@@ -205,3 +205,9 @@ def test_a_pipe_is_read_only_once(tmp_path: Path) -> None:
         pipe.touch()
         with server.client() as client:
             client.call("KV/Put", key=b"k")
+
+
+@pytest.mark.parametrize("binary", [SERVER, etcd_program(list(RELEASES)[-1])], ids=["martlet", "etcd"])
+def test_a_peer_client_certificate_alone_is_never_read(binary: str) -> None:
+    with Server(binary, ["--peer-client-cert-file=/missing", "--peer-client-key-file=/missing"]) as server, server.client() as client:
+        client.call("KV/Put", key=b"k")

@@ -24,6 +24,12 @@ extension ProgramConfiguration {
             // As in etcd, members do not verify each other then.
             files.trustsAllServers = files.selfSigned != nil
         }
+        // etcd v3.6 `client/pkg/transport/listener.go`, `ClientConfig`.
+        if files.isEmpty, !files.clientCertificate.isEmpty || !files.clientKey.isEmpty {
+            notes.append(Note("ignoring --peer-client-cert-file and --peer-client-key-file without --peer-cert-file"))
+            files.clientCertificate = ""
+            files.clientKey = ""
+        }
         server.peerCertificates = files
         guard files.isEmpty || files.allowedCommonNames.isEmpty || files.allowedHosts.isEmpty else {
             let (names, hosts) = (GoText.quoted(files.allowedCommonNames), GoText.quoted(files.allowedHosts))
