@@ -36,7 +36,7 @@ def test_certificates_and_users(tmp_path):
         tls = ["--cacert", authority.certificate, "--cert", certificate, "--key", key]
         assert "permission denied" in top(server, *tls)
         assert top(server, *tls, ETCDCTL_USER="root:a:b") == [("total", 0, 0)]
-        piped = [*tls, "--cacert", "/dev/stdin", "--endpoints", f"127.0.0.1:1,{server.endpoint}", "--user", "root:a:b"]
+        piped = [*tls, "--cacert", "/dev/stdin", "--endpoints", f"malformed,127.0.0.1:1, {server.endpoint}", "--user", "root:a:b"]
         assert top(server, *piped, stdin=Path(authority.certificate).read_text("ascii")) == [("total", 0, 0)]
 
 

@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import Configuration
 internal import Edge
 internal import EtcdMessages
 internal import GRPCCore
@@ -27,7 +28,9 @@ struct ClientOptions: ParsableArguments {
     private func variable(_ name: String) -> String? { ProcessEnvironment.variables["ETCDCTL_" + name] }
 
     var urls: [String] {
-        (endpoints ?? variable("ENDPOINTS") ?? "127.0.0.1:2379").split(separator: ",").map(String.init)
+        (endpoints ?? variable("ENDPOINTS") ?? "127.0.0.1:2379").split(separator: ",").map {
+            String($0).trimmingSpaces()
+        }
     }
 
     /// Calls the members in turn until one serves the request.
@@ -37,7 +40,9 @@ struct ClientOptions: ParsableArguments {
         _ path: String, _ request: some EtcdMessage, at urls: [String], timedOut: (String) -> Void = { _ in }
     ) throws -> Response {
         var failure = EtcdError(.invalidArgument, "there is no endpoint")
-        for url in urls {
+        // For etcdctl, a malformed endpoint is merely unreachable.
+        let wellFormed = urls.filter { HTTPEndpoint(clientEndpoint: $0, isSecure: false) != nil }
+        for url in wellFormed.isEmpty ? urls : wellFormed {
             do {
                 return try withClient(url) { try $0.call(path, request).get() }
             } catch let error as EtcdError where error.isTemporary {
