@@ -246,8 +246,8 @@ def test_connections_to_the_discovery_service(service, tmp_path):
         for token, binary in enumerate([*(etcd_program(release) for release in RELEASES if is_since(release, "3.6")), SERVER]):
             client.call("KV/Put", key=f"/_etcd/registry/{token}/_config/size".encode(), value=b"1")
             flags = ["--discovery-endpoints", endpoint.format(port=port, folder=registry.folder), "--discovery-token", str(token), *member_flags]
-            with DiscoveredMember("m1", f"http://127.0.0.1:{free_port()}", flags, binary) as member:
-                check(f"{binary} finds its cluster", names(member) == ["m1"], member.log_tail())
+            with contextlib.closing(DiscoveredMember("m1", f"http://127.0.0.1:{free_port()}", flags, binary)) as member:
+                check(f"{binary} finds its cluster", names(member.start()) == ["m1"], member.log_tail())
 
 
 @pytest.mark.parametrize("prefix, flags", [("HTTPS://", []), (" https://", []), ("htps://mistyped:1,https://", ["--discovery-insecure-transport=false"])])

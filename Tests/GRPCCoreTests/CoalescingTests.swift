@@ -28,6 +28,8 @@ import Testing
 
     @Test func onlyManyCallsWithoutAResponseDelayAPoll() throws {
         try withServer(settings: settings(recentNanoseconds: 3600 * second)) { server, client in
+            // With this setting, the shutdown would not notice the cancellation of the calls.
+            defer { for call in server.seen.value.held { server.release(call) } }
             hold(GRPCServer.busyCallCount - 1, server, client)
             #expect(!coalesces(server))
             hold(1, server, client)
