@@ -122,9 +122,6 @@ package final class Connection: @unchecked Sendable {
     /// Size in bytes of the output that the system has not accepted. The owner must limit it.
     package var unsentByteCount: Int { socket.unsentByteCount }
 
-    /// Memory in bytes of the buffer with the unsent output; 0 if there is none.
-    package var outputBufferByteCount: Int { unsentByteCount == 0 ? 0 : socket.unsent.capacity }
-
     /// Size in bytes of the output that the other side has not acknowledged, including that in the system's buffer.
     package var undeliveredByteCount: Int {
         isClosed ? 0 : unsentByteCount + Int(max(0, martlet_unacknowledged_count(socket.descriptor)))

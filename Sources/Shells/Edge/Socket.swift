@@ -62,7 +62,11 @@ final class Socket {
 
     /// Adds bytes to the output of the next `flush`.
     func append(_ bytes: UnsafeRawBufferPointer) {
-        if writeFailure == nil { unsafe unsent.append(contentsOf: bytes) }
+        guard writeFailure == nil else { return }
+        // A buffer that may stay for long grows by a quarter instead of doubling, because no budget counts capacity.
+        let count = unsent.count + bytes.count
+        if !acceptsOutput, count > unsent.capacity { unsent.reserveCapacity(count + unsent.count / 4) }
+        unsafe unsent.append(contentsOf: bytes)
     }
 
     /// Sends bytes directly from their memory, and copies the rest that the system does not accept.
@@ -98,7 +102,7 @@ final class Socket {
             unsent.removeAll(keepingCapacity: unsent.capacity <= Self.keptByteCount)
             unsentStart = 0
         } else if unsentStart > unsentByteCount {
-            // A new buffer, because the old one would keep its capacity.
+            // A new buffer, because no budget counts the capacity of the old one.
             unsent = Bytes(unsent[exchange(&unsentStart, with: 0)...])
         }
     }

@@ -78,9 +78,9 @@ final class ClientConnection {
     /// Estimated memory in bytes of the connection, with its requests and its unsent output. Once the requests are
     /// being released, only the output counts.
     var usedByteCount: Int {
-        guard !filter.isClosed else { return socket.outputBufferByteCount }
+        guard !filter.isClosed else { return socket.unsentByteCount }
         return baseByteCount + filter.keptByteCount + filter.usedByteCount + input.count
-            + (endpoint?.inputByteCount ?? 0) + socket.outputBufferByteCount + (pipe?.outputBufferByteCount ?? 0)
+            + (endpoint?.inputByteCount ?? 0) + socket.unsentByteCount + (pipe?.unsentByteCount ?? 0)
     }
 
     /// Memory in bytes of a new connection with gRPC 1.51. A hostile client can reach about twice as much with its
