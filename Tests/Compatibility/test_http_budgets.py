@@ -454,6 +454,19 @@ def test_connections_with_little_memory() -> None:
         check("512 MiB permit 1,024 of 1,500 idle connections", is_limited, len(os.listdir(f"/proc/{server.process.pid}/fd")))
 
 
+@pytest.mark.parametrize("start", [b"", b"Transfer-Encoding: chunked\r\n\r\n0\r\n"], ids=["head", "trailers"])
+def test_incomplete_fields_with_little_memory(start: bytes) -> None:
+    """The decoder replaces each of these bytes by three."""
+    opening = b"POST /v3/kv/put HTTP/1.1\r\nHost: a\r\n" + start + b"X: " + b"\xff" * 65_000 + b"\r\nY: a\r\nZ"
+    with PlainServer(WITH_LITTLE_MEMORY) as server:
+        with idle_connections(server, server.endpoint, 1000, opening):
+            # The connections take turns, so that all openings are read after a request for each of their chunks.
+            problems = {failure(server.endpoint, "/livez") for _ in range(20)}
+            megabytes = server.memory("VmHWM") >> 20
+            check("1,000 incomplete requests need at most 220 MB", megabytes <= 220 and problems == {""}, f"{megabytes} MB {problems}")
+        check("their memory is released", wait_until(lambda: not failure(server.endpoint, "/livez?" + "a" * 60_000), PATIENCE))
+
+
 def test_long_host_in_the_log() -> None:
     with Server(flags=["--host-whitelist", "127.0.0.1"]) as server, socket.create_connection(server.endpoint.split(":"), PATIENCE) as connection:
         connection.sendall(b"GET /version HTTP/1.1\r\nHost: " + b"a" * 60_000 + b"\r\n\r\n")

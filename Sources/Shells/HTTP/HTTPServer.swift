@@ -114,12 +114,15 @@ package final class HTTPServer: Sendable {
     private func addHTTP1Handlers(
         to pipeline: ChannelPipeline.SynchronousOperations, from network: UInt64, _ port: HTTPPort
     ) throws {
+        let id = table.reserve(from: network)
+        let undecoded = UndecodedInput(id: id, table: table, maxByteCount: 2 * settings.maxHeaderByteCount)
         try pipeline.addHandlers([
             InputChunker(chunkByteCount: settings.inputChunkByteCount), LineEndConverter(), HTTPResponseEncoder(),
-            HTTP1Decoder.forRequests(maxHeaderByteCount: settings.maxHeaderByteCount),
+            undecoded, HTTP1Decoder.forRequests(maxHeaderByteCount: settings.maxHeaderByteCount),
+            UndecodedInput.Release(undecoded),
         ])
         if let count = settings.maxPipelinedCount { try pipeline.addHandler(PipelineLimit(maxCount: count)) }
-        try pipeline.addHandlers([HTTPServerPipelineHandler(), makeConnection(table.reserve(from: network), port)])
+        try pipeline.addHandlers([HTTPServerPipelineHandler(), makeConnection(id, port)])
     }
 
     private func makeConnection(_ id: HTTPConnectionTable.ID?, _ port: HTTPPort) -> HTTPConnection {
