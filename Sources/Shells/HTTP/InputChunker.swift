@@ -91,7 +91,7 @@ final class InputChunker: ChannelDuplexHandler {
     }
 }
 
-/// Closes a connection that has too many requests in one read.
+/// Closes a connection that has too many requests, or too many chunks of their bodies, in one read.
 ///
 /// `HTTPServerPipelineHandler` keeps decoded requests until their turn, in twenty times the memory of their text. It
 /// reads again only after the last one.
@@ -99,21 +99,28 @@ final class PipelineLimit: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias OutboundIn = HTTPServerResponsePart
 
+    /// Maximum number of parts from the first head of a read on. The queue of waiting parts never shrinks.
+    private static let maxPartCount = 500
+
     private let maxCount: Int
     private var count = 0
+    private var partCount = 0
 
     init(maxCount: Int) {
         self.maxCount = maxCount
     }
 
+    private var isExceeded: Bool { count > maxCount || partCount > Self.maxPartCount }
+
     func read(context: ChannelHandlerContext) {
-        if count <= maxCount { count = 0 }
+        if !isExceeded { (count, partCount) = (0, 0) }
         context.read()
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         if case .head = unwrapInboundIn(data) { count += 1 }
-        if count <= maxCount { context.fireChannelRead(data) } else { context.close(promise: nil) }
+        if count > 0 { partCount += 1 }
+        if isExceeded { context.close(promise: nil) } else { context.fireChannelRead(data) }
     }
 }
 
