@@ -119,7 +119,7 @@ package final class HTTPServer: Sendable {
         try pipeline.addHandlers([
             InputChunker(chunkByteCount: settings.inputChunkByteCount), LineEndConverter(), HTTPResponseEncoder(),
             undecoded, HTTP1Decoder.forRequests(maxHeaderByteCount: settings.maxHeaderByteCount),
-            UndecodedInput.Release(undecoded),
+            UndecodedInput.Output(undecoded),
         ])
         if let count = settings.maxPipelinedCount { try pipeline.addHandler(PipelineLimit(maxCount: count)) }
         try pipeline.addHandlers([HTTPServerPipelineHandler(), makeConnection(id, port)])

@@ -5,13 +5,14 @@ internal import NIOHTTP1
 /// and closes the connection if there is none. Used only on its event loop.
 ///
 /// ```
-///   bytes ──> UndecodedInput ──> decoder ──> UndecodedInput.Release ──> parts of requests
+///   bytes ──> UndecodedInput ──> decoder ──> UndecodedInput.Output ──> parts of requests
 /// ```
-final class UndecodedInput: ChannelInboundHandler, RemovableChannelHandler {
+final class UndecodedInput: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
+    typealias OutboundIn = NIOAny
 
-    /// Releases the earlier chunks at each output of the decoder. The current one can contain a further head.
-    final class Release: ChannelInboundHandler, RemovableChannelHandler {
+    /// Reports the output of the decoder.
+    final class Output: ChannelInboundHandler, RemovableChannelHandler {
         typealias InboundIn = HTTPServerRequestPart
 
         private let input: UndecodedInput
@@ -19,32 +20,28 @@ final class UndecodedInput: ChannelInboundHandler, RemovableChannelHandler {
         init(_ input: UndecodedInput) { self.input = input }
 
         func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-            switch unwrapInboundIn(data) {
-            case .head: input.chunkByteCount += UndecodedInput.headWeight
-            case .body(let bytes): input.chunkByteCount += UndecodedInput.bodyPartWeight - bytes.readableBytes
-            case .end: break
-            }
-            input.release(keeping: input.chunkByteCount)
+            input.decoded(unwrapInboundIn(data))
             context.fireChannelRead(data)
         }
     }
 
     /// Memory in bytes for each byte of input: itself, and three in a string if it is not valid UTF-8.
     private static let expansion = 4
-    /// The memory of a decoded head and of a part of a body, in bytes of input. They can wait behind an earlier request
-    /// until the next chunk is read.
-    private static let headWeight = 1024 / expansion
-    private static let bodyPartWeight = 64 / expansion
-    /// Length in bytes of the input that does not count, so that ordinary requests always continue.
-    private static let freeByteCount = 8 << 10
+    /// Memory in bytes of a decoded head and of a part of a body, which can wait behind an earlier request.
+    private static let headByteCount = 1024
+    private static let bodyPartByteCount = 64
+    /// Memory in bytes that does not count, so that ordinary requests always continue.
+    private static let freeByteCount = 32 << 10
 
     private let id: HTTPConnectionTable.ID?
     private let table: HTTPConnectionTable
     private let maxByteCount: Int
-    /// Estimated length in bytes of the input that the later handlers hold.
+    /// Upper bound in bytes of the input that the decoder holds.
     private var byteCount = 0
-    /// Length in bytes of the current chunk without its decoded bodies, plus the weights of its parts.
+    /// Length in bytes of the current chunk without its decoded bodies.
     private var chunkByteCount = 0
+    /// Memory in bytes of the decoded parts that may be waiting.
+    private var partByteCount = 0
     private var reservedByteCount = 0
 
     /// - Parameter maxByteCount: The length above which the decoder fails and drops further input.
@@ -58,17 +55,39 @@ final class UndecodedInput: ChannelInboundHandler, RemovableChannelHandler {
         chunkByteCount = unwrapInboundIn(data).readableBytes
         byteCount = min(maxByteCount, byteCount + chunkByteCount)
         context.fireChannelRead(data)
-        let missingCount = Self.expansion * (byteCount - Self.freeByteCount) - reservedByteCount
-        guard missingCount > 0 else { return }
-        guard table.reserveBuffer(byteCount: missingCount, for: id) else { return context.close(promise: nil) }
-        reservedByteCount += missingCount
+        guard neededByteCount > reservedByteCount else { return release(keeping: neededByteCount) }
+        guard table.reserveBuffer(byteCount: neededByteCount - reservedByteCount, for: id) else {
+            return context.close(promise: nil)
+        }
+        reservedByteCount = neededByteCount
+    }
+
+    /// The later handlers read again only when no part waits.
+    func read(context: ChannelHandlerContext) {
+        partByteCount = 0
+        release(keeping: neededByteCount)
+        context.read()
     }
 
     func handlerRemoved(context: ChannelHandlerContext) { release(keeping: 0) }
 
-    /// Releases the reservation. The end of the current chunk renews it for the kept bytes.
+    private var neededByteCount: Int { max(0, Self.expansion * byteCount + partByteCount - Self.freeByteCount) }
+
+    private func decoded(_ part: HTTPServerRequestPart) {
+        switch part {
+        case .head: partByteCount += Self.headByteCount
+        case .body(let bytes):
+            partByteCount += Self.bodyPartByteCount
+            chunkByteCount -= bytes.readableBytes
+        case .end: break
+        }
+        // The earlier chunks are decoded. The current one can contain a further head.
+        byteCount = max(0, chunkByteCount)
+        release(keeping: neededByteCount)
+    }
+
     private func release(keeping count: Int) {
-        byteCount = max(0, count)
-        table.releaseBuffer(byteCount: exchange(&reservedByteCount, with: 0), of: id)
+        guard reservedByteCount > count else { return }
+        table.releaseBuffer(byteCount: exchange(&reservedByteCount, with: count) - count, of: id)
     }
 }

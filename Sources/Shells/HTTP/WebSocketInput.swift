@@ -168,7 +168,7 @@ package struct WebSocketUpgrade {
 
     /// Removes the handlers that decode and hold back requests. They pass their remaining input to `HTTPConnection`.
     func removeRequestHandlers(from pipeline: ChannelPipeline.SynchronousOperations) throws -> EventLoopFuture<Void> {
-        pipeline.removeHandler(try pipeline.handler(type: UndecodedInput.Release.self), promise: nil)
+        pipeline.removeHandler(try pipeline.handler(type: UndecodedInput.Output.self), promise: nil)
         pipeline.removeHandler(try pipeline.handler(type: UndecodedInput.self), promise: nil)
         if let limit = try? pipeline.handler(type: PipelineLimit.self) { pipeline.removeHandler(limit, promise: nil) }
         pipeline.removeHandler(try pipeline.handler(type: HTTPServerPipelineHandler.self), promise: nil)
