@@ -79,7 +79,7 @@ struct ClientOptions: ParsableArguments {
         if let parts = (user ?? variable("USER"))?.split(separator: ":", maxSplits: 1).map(String.init),
             let name = parts.first
         {
-            // The login has its own connection, because a proxy can close a connection after any request.
+            // The login uses a separate connection, because a proxy can close a connection after any request.
             let client = try EtcdClient(connectingTo: endpoint, tls: tls)
             defer { client.close() }
             try client.authenticate(user: name, password: parts.dropFirst().first ?? variable("PASSWORD") ?? "")

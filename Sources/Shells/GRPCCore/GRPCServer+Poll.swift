@@ -43,7 +43,7 @@ extension GRPCServer {
         return completions
     }
 
-    /// Whether the server collects events before it polls, as a network card does before an interrupt.
+    /// Whether the server delays a poll to collect more events.
     ///
     /// With many concurrent writes, the loop would otherwise spend its spare time on ever smaller reads and syncs. A
     /// saturated loop never sleeps. Calls that wait for long, such as locks, leave `waitingCalls` and do not count.

@@ -18,7 +18,7 @@ package final class EtcdClient {
     package let channel: GRPCClientChannel
     /// Timeout of unary calls, in nanoseconds.
     package var timeoutNanoseconds: UInt64 = 10_000_000_000
-    /// Nil if the core has its own socket.
+    /// The connection through the edge; nil if the gRPC core opens the socket.
     private let tunnel: Tunnel?
 
     /// Connects to an endpoint through the edge, and waits for the connection. The client never reconnects.

@@ -14,7 +14,7 @@ final class EtcdRegistryStore {
     private let settings: RegistrySettings
     private let tls: TLSContext?
     private let endpoints: [HTTPEndpoint]
-    /// Index of the endpoint to try first: the last one that succeeded.
+    /// Index of the endpoint for the next request. Each failure advances the index.
     private var current = 0
     /// The client of that endpoint; nil until a request needs it.
     private var client: EtcdClient?
