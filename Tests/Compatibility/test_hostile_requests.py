@@ -411,7 +411,7 @@ def test_unread_responses_to_pipelined_requests():
 
 
 def test_pipelined_requests_behind_a_stream():
-    """After the FIN, the server reads all input at once."""
+    """The FIN must not make the server decode the waiting requests."""
     body = json.dumps({"create_request": {"key": b64(b"k")}})
     watch = f"POST /v3/watch HTTP/1.1\r\nHost: a\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode()
     with Server() as server, contextlib.ExitStack() as stack:

@@ -11,7 +11,7 @@ from typing import Iterator, List, Tuple
 
 import pytest
 
-from support.capacity import FEW_DESCRIPTORS, OPENINGS, PATIENCE, WITH_FEW_DESCRIPTORS, WITH_LITTLE_MEMORY, PlainServer, failure, idle_connections
+from support.capacity import FEW_DESCRIPTORS, OPENINGS, PATIENCE, WITH_FEW_DESCRIPTORS, WITH_LITTLE_MEMORY, PlainServer, failure, idle_connections, wait_until_idle
 from support.checks import check
 from support.http2 import DATA, END_HEADERS, END_STREAM, HEADERS, PING, PREFACE, RST_STREAM, SETTINGS, WINDOW_UPDATE, field, frame, headers
 from support.http2_client import HTTP2Client
@@ -388,10 +388,7 @@ def test_reset_streams_of_clients_that_do_not_read() -> None:
         for _ in range(60):
             connection = stack.enter_context(slow_reader(server, buffer_size=1024, segment_size=1400))
             connection.sendall(opening)
-        previous = -1.0
-        while (seconds := server.cpu_seconds()) > previous + 0.02:  # until the server is idle
-            previous = seconds
-            time.sleep(0.5)
+        wait_until_idle(server)
         megabytes = server.memory("RssAnon") >> 20
         check("60 connections with 1,000 reset streams need at most 40 MB", megabytes <= 40, f"{megabytes} MB")
 

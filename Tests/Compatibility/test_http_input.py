@@ -1,10 +1,11 @@
-"""Tests the memory of HTTP/1 input that waits in or behind the decoder (`UndecodedInput`, `PipelineLimit`), with a limit of 512 MiB."""
+"""Tests the memory of HTTP/1 input that waits before or in the decoder (`RequestInput`), with a limit of 512 MiB."""
 import contextlib
+import os
 import socket
 
 import pytest
 
-from support.capacity import PATIENCE, WITH_LITTLE_MEMORY, PlainServer, failure, idle_connections
+from support.capacity import OPENINGS, PATIENCE, WITH_LITTLE_MEMORY, PlainServer, failure, idle_connections, raise_descriptor_limit, wait_until_idle
 from support.checks import check
 from support.servers import wait_until
 
@@ -38,20 +39,53 @@ def test_incomplete_heads_behind_requests_on_the_peer_port() -> None:
 
 @pytest.mark.parametrize("rest", [b"GET / HTTP/1.1\r\n\r\n" * 200, b"POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n" + b"1\r\na\r\n" * 600],
                          ids=["requests", "chunks"])
-def test_pipelined_input_counts_towards_the_budget(rest: bytes) -> None:
-    """The decoded input waits behind a watch for ever."""
+def test_pipelined_input_is_not_decoded(rest: bytes) -> None:
+    """The input waits behind a watch for ever. Decoded requests would need 200 kB for each connection."""
     request = b'{"create_request": {"key": "YQ=="}}'
     watch = b"POST /v3/watch HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n" % len(request) + request
     with PlainServer(WITH_LITTLE_MEMORY) as server, contextlib.ExitStack() as stack:
-        def is_served(data: bytes) -> bool:
+        before = server.memory("VmHWM")
+        for number in range(800):
             connection = stack.enter_context(socket.create_connection(server.endpoint.split(":"), PATIENCE))
-            connection.sendall(data)
-            return b" 200 " in connection.recv(4096)
+            connection.sendall(watch + rest * 10)
+            assert b" 200 " in connection.recv(4096), number
+        megabytes = server.memory("VmHWM") - before >> 20
+        check("800 watches with further input need at most 24 MB", megabytes <= 24, f"{megabytes} MB")
 
-        count = sum(is_served(watch + b"GET / HTTP/1.1\r\n\r\n" * 200) for _ in range(500))
-        check("64 MiB hold the requests of 300 to 400 connections", 300 <= count <= 400, count)
-        check("further pipelines are closed", not all(is_served(watch + rest) for _ in range(20)))
-        check("a watch alone is served", is_served(watch))
+
+@pytest.mark.parametrize("port", ["client", "metrics", "peer"])
+def test_long_pipelines_are_served(port: str) -> None:
+    """All input and its end arrive before the client reads. The heads end with LF, which Go accepts."""
+    requests = b"GET /none HTTP/1.1\nHost: a\nTransfer-Encoding: chunked\n\n" + b"1\r\na\r\n" * 600 + b"0\r\n\r\n" + b"GET /none HTTP/1.1\nHost: a\n\n" * 9
+    with PlainServer(WITH_LITTLE_MEMORY) as server, socket.create_connection(server.ports[port].split(":"), PATIENCE) as connection:
+        connection.sendall(requests * 100)
+        connection.shutdown(socket.SHUT_WR)
+        count = connection.makefile("rb").read().count(b"HTTP/1.1 404")
+        check("1,000 requests in 390 kB receive responses", count == 1000, count)
+
+
+def test_unread_responses_on_the_peer_port() -> None:
+    """Each redirection repeats its long path, so that the responses fill the socket, and the further requests wait."""
+    request = b"GET //" + b"[" * 680 + b" HTTP/1.1\r\nHost: a\r\nContent-Length: 6000\r\n\r\n" + bytes(6000)
+    raise_descriptor_limit()
+    with PlainServer(WITH_LITTLE_MEMORY) as server, contextlib.ExitStack() as stack:
+        for _ in range(1500):
+            connection = stack.enter_context(socket.socket())
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1024)
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 256)
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 200_000)
+            connection.connect(("127.0.0.1", int(server.ports["peer"].split(":")[1])))
+            with contextlib.suppress(OSError):
+                connection.send(request * 60, socket.MSG_DONTWAIT)
+        wait_until_idle(server)
+        problem, megabytes = failure(server.ports["peer"], "/version"), server.memory("VmHWM") >> 20
+        check("1,500 connections need at most 200 MB", not problem and megabytes <= 200, f"{megabytes} MB {problem}")
+
+
+def test_peer_connections_with_little_memory() -> None:
+    with PlainServer(WITH_LITTLE_MEMORY) as server, idle_connections(server, server.ports["peer"], 2400, OPENINGS["HTTP"]):
+        is_limited = wait_until(lambda: 2048 <= len(os.listdir(f"/proc/{server.process.pid}/fd")) <= 2150, PATIENCE)
+        check("512 MiB permit 2,048 of 2,400 idle connections", is_limited, len(os.listdir(f"/proc/{server.process.pid}/fd")))
 
 
 def test_pipelined_chunks_on_the_peer_port() -> None:
@@ -69,7 +103,6 @@ def test_pipelined_chunks_on_the_peer_port() -> None:
 
 
 def test_completed_pipelines_keep_no_memory() -> None:
-    """The budget holds the requests of about 560 of these connections."""
     with PlainServer(WITH_LITTLE_MEMORY) as server, contextlib.ExitStack() as stack:
         for number in range(700):
             connection = stack.enter_context(socket.create_connection(server.endpoint.split(":"), PATIENCE))

@@ -103,6 +103,20 @@ import X509
         #expect(client.received.text == "last" && client.hasEnded && client.failure == nil)
     }
 
+    @Test(arguments: Security.allCases)
+    func readingAheadFindsTheEndWithoutTakingInput(security: Security) throws {
+        let (client, server) = try connect(security)
+        client.isReading = false
+        server.write("last")
+        server.connection.close()
+        try client.poller.run { client.connection.hasHungUp }
+        guard case .bytes = client.connection.readAhead() else { throw NetworkError.closed }
+        #expect(client.connection.hasReadAhead)
+        client.isReading = true
+        #expect(client.received.text == "last" && !client.connection.hasReadAhead)
+        guard case .end = client.connection.readAhead() else { throw NetworkError.timeout }
+    }
+
     @Test(arguments: [Security.tls12, .tls13])
     func closeNotifyEndsTheInputOfAnOpenSocket(security: Security) throws {
         let (client, server) = try connect(security)

@@ -12,13 +12,11 @@ import Server
 
 /// Low limits, which short inputs reach.
 private let gateway = JSONGateway(maxMessageByteCount: 4096)
-private let (unlimitedServer, limitedServer) = (makeServer(maxPipelinedCount: nil), makeServer(maxPipelinedCount: 8))
+private let server = makeServer()
 
-private func makeServer(maxPipelinedCount: Int?) -> HTTPServer {
+private func makeServer() -> HTTPServer {
     var settings = HTTPServerSettings()
     settings.maxHeaderByteCount = 8192
-    settings.inputChunkByteCount = 512
-    settings.maxPipelinedCount = maxPipelinedCount
     settings.maxUnsentByteCount = FuzzSocket.highWaterByteCount
     // The connections have their own event loops.
     guard let poller = try? Poller() else { unreachable("descriptors are available") }
@@ -33,9 +31,7 @@ func fuzzHTTP(_ choices: Choices, _ traffic: Traffic, speaking: ConnectionProtoc
     let services = EchoServices(host.transport)
     let socket = FuzzSocket(traffic)
     let channel = socket.channel
-    let isRestricted = choices.oneIn(4)
-    let access = isRestricted ? HTTPAccess(origins: ["http://a"], hosts: ["a"]) : HTTPAccess()
-    let server = isRestricted ? limitedServer : unlimitedServer
+    let access = choices.oneIn(4) ? HTTPAccess(origins: ["http://a"], hosts: ["a"]) : HTTPAccess()
     let probes = Inbox<HTTPCall>()
     let monitoring = HTTPPort(MonitoringRoutes.all, access: access) { call, _ in probes.put(call) }
     do {

@@ -190,11 +190,11 @@ import Testing
         }
     }
 
-    @Test func theFirstHeadCanHaveLineFeedsWithoutCarriageReturns() throws {
+    @Test func headsCanHaveLineFeedsWithoutCarriageReturns() throws {
         try withServer { server in
             let client = server.client()
-            client.write("POST /echo HTTP/1.1\nHost: x\r\nContent-Length: 4\n\na\n\nb")
-            #expect(client.message()?.body == "a\n\nb")
+            client.write(String(repeating: "POST /echo HTTP/1.1\nHost: x\r\nContent-Length: 4\n\na\n\nb", count: 2))
+            #expect(client.message()?.body == "a\n\nb" && client.message()?.body == "a\n\nb")
         }
     }
 

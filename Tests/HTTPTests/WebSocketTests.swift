@@ -112,15 +112,11 @@ import Testing
         }
     }
 
-    @Test func inputAfterARejectedUpgradeIsNotKept() throws {
-        var settings = HTTPServerSettings()
-        settings.lingerMilliseconds = 60_000
-        try withServer(settings) { server in
+    @Test func aFrameBeforeTheResponseClosesTheConnection() throws {
+        try withServer { server in
             let client = server.client()
-            client.write(handshake("/version"))
-            #expect(client.verdict().hasPrefix("200"))
-            _ = client.write(Bytes(repeating: 0, count: 1 << 20))
-            #expect(wait { server.http.isDrained })
+            client.write(Bytes(text: handshake("/stream")) + frame("early"))
+            #expect(client.isClosed() && server.exchanges.value.isEmpty)
         }
     }
 

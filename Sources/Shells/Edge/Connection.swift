@@ -24,7 +24,7 @@ package final class Connection: @unchecked Sendable {
     package internal(set) var origin: ConnectionOrigin
     let socket: Socket
     var tls: TLSSession?
-    /// Input that the acceptor has read to find the protocol.
+    /// Input that has been read to find the protocol or the end.
     var prefix: Bytes = []
     /// The budget in which the connection counts; nil for an outgoing connection.
     private let budget: DescriptorBudget?
@@ -112,6 +112,17 @@ package final class Connection: @unchecked Sendable {
         else { return .bytes(count) }
         return .bytes(count + further)
     }
+
+    /// Reads one byte, which a later `read` returns. This finds the end of the input without taking any.
+    package func readAhead() -> Input {
+        var byte: UInt8 = 0
+        let input = unsafe withUnsafeMutableBytes(of: &byte) { isClosed ? .end : unsafe readAfterPrefix(into: $0) }
+        if case .bytes = input { prefix.append(byte) }
+        return input
+    }
+
+    /// Whether input waits that has already been read.
+    package var hasReadAhead: Bool { !prefix.isEmpty }
 
     private func readAfterPrefix(into target: UnsafeMutableRawBufferPointer) -> Input {
         unsafe tls?.read(into: target) ?? socket.read(into: target)

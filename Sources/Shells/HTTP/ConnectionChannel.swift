@@ -5,7 +5,8 @@ internal import Primitives
 
 /// A `Connection` as a channel of SwiftNIO, whose pipeline receives and sends bytes.
 ///
-/// It moves one chunk at a time in each direction, and then lets the other work of its poller run.
+/// It moves one chunk at a time in each direction, and then lets the other work of its poller run. Each chunk of input
+/// follows a `read`. Only the end of the input and errors can arrive without one.
 final class ConnectionChannel: BaseChannel, @unchecked Sendable {
     private struct Write {
         var bytes: ByteBuffer
@@ -20,6 +21,7 @@ final class ConnectionChannel: BaseChannel, @unchecked Sendable {
 
     private let connection: Connection
     private let poller: Poller
+    private let readByteCount: Int
     private let allowsHalfClosure: Bool
 
     private var isReadPending = false
@@ -36,13 +38,15 @@ final class ConnectionChannel: BaseChannel, @unchecked Sendable {
 
     /// - Parameters:
     ///   - eventLoop: Runs its tasks on the poller.
+    ///   - readByteCount: Maximum size in bytes of a chunk of input. The poller's buffer also limits it.
     ///   - allowsHalfClosure: True to report the end of the input with an event. Otherwise, it closes the channel.
     init(
-        _ connection: Connection, on poller: Poller, eventLoop: any EventLoop, maxUnsentByteCount: Int,
-        allowsHalfClosure: Bool
+        _ connection: Connection, on poller: Poller, eventLoop: any EventLoop, readByteCount: Int = .max,
+        maxUnsentByteCount: Int, allowsHalfClosure: Bool
     ) {
         self.connection = connection
         self.poller = poller
+        self.readByteCount = readByteCount
         self.allowsHalfClosure = allowsHalfClosure
         super.init(on: eventLoop, origin: connection.origin, maxUnsentByteCount: maxUnsentByteCount)
     }
@@ -76,21 +80,22 @@ final class ConnectionChannel: BaseChannel, @unchecked Sendable {
         }
     }
 
-    /// After a hang-up, the rest of the input is read without a request, so that the handlers notice its end.
+    /// After a hang-up, the channel looks for the end of the input without a request, like Go's server.
     private var wantsInput: Bool {
-        (isReadPending || connection.hasHungUp) && !hasInputEnded && connection.mayHaveInput
+        (isReadPending || connection.hasHungUp && !connection.hasReadAhead) && !hasInputEnded && connection.mayHaveInput
     }
 
     private func receive() {
         guard wantsInput else { return }
-        switch unsafe connection.read(into: poller.readBuffer) {
-        case .bytes(let count):
+        let buffer = unsafe UnsafeMutableBufferPointer(rebasing: poller.readBuffer.prefix(readByteCount))
+        switch isReadPending ? unsafe connection.read(into: buffer) : connection.readAhead() {
+        case .bytes(let count) where isReadPending:
             isReadPending = false
-            let bytes = unsafe UnsafeRawBufferPointer(start: poller.readBuffer.baseAddress, count: count)
+            let bytes = unsafe UnsafeRawBufferPointer(start: buffer.baseAddress, count: count)
             pipeline.fireChannelRead(unsafe allocator.buffer(bytes: bytes))
             if isActive { pipeline.syncOperations.fireChannelReadComplete() }
             if isActive, !isReadPending { pipeline.read() }
-        case .wouldBlock: break
+        case .bytes, .wouldBlock: break
         case .end:
             hasInputEnded = true
             guard allowsHalfClosure, !isOutputClosed else {

@@ -76,16 +76,9 @@ final class HTTP2Connection: ChannelDuplexHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !isClosing else { return }
-        let bytes = unwrapInboundIn(data)
-        guard let heldCount = input?.readableBytes else {
-            input = bytes
-            return receive()
-        }
-        // After the client's FIN, the channel reads the whole receive buffer without a request.
-        guard heldCount + bytes.readableBytes <= InputChunker.maxHeldByteCount else {
-            return context.close(promise: nil)
-        }
-        input?.writeImmutableBuffer(bytes)
+        let isTurnScheduled = input != nil
+        input.setOrWriteImmutableBuffer(unwrapInboundIn(data))
+        if !isTurnScheduled { receive() }
     }
 
     /// Processes the input of one turn, and schedules the next turn.

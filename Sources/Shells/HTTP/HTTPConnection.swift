@@ -70,6 +70,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
     }
 
     var network: UInt64 { context?.network ?? 0 }
+    package var memory: RequestMemory { RequestMemory(table: table, id: id) }
 
     // MARK: Lifecycle
 
@@ -198,10 +199,11 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         timer = context.eventLoop.assumeIsolated().scheduleTask(deadline: waitStart + limit) { [weak self] in
             guard let self, let context = self.context else { return }
             switch state {
-            // The end of the input can wait behind a pipelined request, which a response without an end never releases.
-            case .streaming, .exchanging: if (context.channel as? BaseChannel)?.hasHungUp != true { waitStart = .now() }
+            // The end of the input can wait behind other input, which these states may never read.
+            case .streaming, .exchanging,
+                .reading where isReceiverBehind:
+                if (context.channel as? BaseChannel)?.hasHungUp != true { waitStart = .now() }
             case .responding: waitStart = .now()
-            case .reading where isReceiverBehind: waitStart = .now()
             default: if output.update(context.channel) { waitStart = .now() }
             }
             if NIODeadline.now() - waitStart < limit {

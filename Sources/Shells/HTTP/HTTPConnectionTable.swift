@@ -80,3 +80,14 @@ final class HTTPConnectionTable: Sendable {
         if byteCount > 0, let id { decide { $0.release(byteCount: byteCount, of: id) } }
     }
 }
+
+/// A connection's access to the memory that all requests share (`HTTPBudget`). It stays valid after the close.
+package struct RequestMemory: Sendable {
+    let table: HTTPConnectionTable
+    let id: HTTPConnectionTable.ID?
+
+    /// Reserves memory. Returns false if there is none.
+    package func reserve(byteCount: Int) -> Bool { table.reserveBuffer(byteCount: byteCount, for: id) }
+
+    package func release(byteCount: Int) { table.releaseBuffer(byteCount: byteCount, of: id) }
+}

@@ -143,5 +143,7 @@ package final class HTTPResponseStream {
 
 extension HTTPResponse {
     /// The response to a request for which the server has no capacity.
-    static var tooManyRequests: HTTPResponse { .error(503, "Limit of concurrent requests reached, try again later.") }
+    package static var tooManyRequests: HTTPResponse {
+        .error(503, "Limit of concurrent requests reached, try again later.")
+    }
 }

@@ -1,4 +1,5 @@
 package import Edge
+internal import HTTP2Filter
 package import NIOCore
 internal import NIOHTTP1
 internal import Synchronization
@@ -17,11 +18,8 @@ package struct HTTPServerSettings: Sendable {
     /// Maximum number of concurrent streams of a connection with HTTP/2, unless `HTTP2Filter` limits them. The default
     /// is Go's.
     package var maxStreamCount: UInt32 = 250
-    /// Maximum size of the input that is decoded at once, in bytes (`InputChunker`).
-    package var inputChunkByteCount = 4096
-    /// Maximum number of requests that a client may send without waiting for a response; nil for any number. Necessary
-    /// with large chunks (`PipelineLimit`).
-    package var maxPipelinedCount: Int?
+    /// Maximum size of the input of HTTP/1 that is read and decoded in one turn, in bytes.
+    package var readByteCount = 4096
     /// Maximum time until a connection has sent the head of its next request, and again for its body, in milliseconds.
     package var requestTimeoutMilliseconds: Int64 = 30_000
     /// Period in milliseconds in which a socket must accept some of a complete response. The kernel accepts more only
@@ -86,6 +84,7 @@ package final class HTTPServer: Sendable {
                 guard !server.isStopping.load(ordering: .relaxed) else { return connection.close() }
                 let channel = ConnectionChannel(
                     connection, on: server.turns.poller, eventLoop: eventLoop,
+                    readByteCount: speaking == .http1 ? server.settings.readByteCount : HTTP2.defaultFrameByteCount,
                     maxUnsentByteCount: server.settings.maxUnsentByteCount, allowsHalfClosure: true)
                 // The channel closes itself after an error.
                 try? channel.activate {
@@ -114,15 +113,12 @@ package final class HTTPServer: Sendable {
     private func addHTTP1Handlers(
         to pipeline: ChannelPipeline.SynchronousOperations, from network: UInt64, _ port: HTTPPort
     ) throws {
-        let id = table.reserve(from: network)
-        let undecoded = UndecodedInput(id: id, table: table, maxByteCount: 2 * settings.maxHeaderByteCount)
+        let connection = makeConnection(table.reserve(from: network), port)
+        let input = RequestInput(connection.memory)
         try pipeline.addHandlers([
-            InputChunker(chunkByteCount: settings.inputChunkByteCount), LineEndConverter(), HTTPResponseEncoder(),
-            undecoded, HTTP1Decoder.forRequests(maxHeaderByteCount: settings.maxHeaderByteCount),
-            UndecodedInput.Output(undecoded),
+            input, HTTPResponseEncoder(), HTTP1Decoder.forRequests(maxHeaderByteCount: settings.maxHeaderByteCount),
+            RequestInput.Observer(input), HTTPServerPipelineHandler(), connection,
         ])
-        if let count = settings.maxPipelinedCount { try pipeline.addHandler(PipelineLimit(maxCount: count)) }
-        try pipeline.addHandlers([HTTPServerPipelineHandler(), makeConnection(id, port)])
     }
 
     private func makeConnection(_ id: HTTPConnectionTable.ID?, _ port: HTTPPort) -> HTTPConnection {

@@ -41,7 +41,7 @@ extension HTTPRequestHead {
     /// Approximate memory of a field in bytes, in addition to its text.
     private static let fieldOverheadByteCount = 160
     /// Memory in bytes of an ordinary head, which belongs to the slot of a connection and needs no reservation.
-    private static let freeByteCount = 4096
+    static let freeByteCount = 4096
 
     /// Approximate memory of the head and of its `HTTPRequest` beyond that of an ordinary head, in bytes.
     var excessByteCount: Int {

@@ -166,11 +166,12 @@ package struct WebSocketUpgrade {
         response = HTTPResponseHead(version: .http1_1, status: .switchingProtocols, headers: fields)
     }
 
-    /// Removes the handlers that decode and hold back requests. They pass their remaining input to `HTTPConnection`.
+    /// Removes the handlers that decode and hold back requests. Throws if input has followed the request.
     func removeRequestHandlers(from pipeline: ChannelPipeline.SynchronousOperations) throws -> EventLoopFuture<Void> {
-        pipeline.removeHandler(try pipeline.handler(type: UndecodedInput.Output.self), promise: nil)
-        pipeline.removeHandler(try pipeline.handler(type: UndecodedInput.self), promise: nil)
-        if let limit = try? pipeline.handler(type: PipelineLimit.self) { pipeline.removeHandler(limit, promise: nil) }
+        let input = try pipeline.handler(type: RequestInput.self)
+        guard !input.hasHeldInput else { throw ChannelError.inappropriateOperationForState }
+        pipeline.removeHandler(input, promise: nil)
+        pipeline.removeHandler(try pipeline.handler(type: RequestInput.Observer.self), promise: nil)
         pipeline.removeHandler(try pipeline.handler(type: HTTPServerPipelineHandler.self), promise: nil)
         return pipeline.removeHandler(try pipeline.handler(type: ByteToMessageHandler<HTTPRequestDecoder>.self))
     }

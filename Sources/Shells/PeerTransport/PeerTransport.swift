@@ -173,8 +173,9 @@ package struct PeerTransportSettings: Sendable {
         self.snapshotDirectory = snapshotDirectory
         self.clock = clock
         server = HTTPServerSettings()
-        server.inputChunkByteCount = 64 << 10
-        server.maxPipelinedCount = 16
+        server.readByteCount = 64 << 10
+        // No budget counts this output. Members read each response before their next request.
+        server.maxUnsentByteCount = 8 << 10
         // Snapshots have their own limit.
         server.maxBodyByteCount = .max
         server.progressExtendsTimeout = true

@@ -46,7 +46,7 @@ extension HTTPServerSettings {
         var settings = HTTPServerSettings()
         // A probe can wait for a turn of each connection from its address.
         settings.maxConnectionCount = 1024
-        settings.inputChunkByteCount = 1024
+        settings.readByteCount = 1024
         settings.maxHeaderByteCount = 16 << 10
         settings.maxBufferedByteCount = 64 << 20
         return settings

@@ -51,11 +51,22 @@ def put_failure(endpoint: str) -> str:
         return client.rejection("KV/Put", timeout=PATIENCE, key=b"k")
 
 
+def raise_descriptor_limit() -> None:
+    hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
+
+
+def wait_until_idle(server: Server) -> None:
+    previous = -1.0
+    while (seconds := server.cpu_seconds()) > previous + 0.02:
+        previous = seconds
+        time.sleep(0.5)
+
+
 @contextlib.contextmanager
 def idle_connections(server: Server, endpoint: str, count: int, opening: bytes) -> Iterator[None]:
     """Opens connections that send `opening` and then stay idle. The server may close them or leave them in its backlog."""
-    hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
+    raise_descriptor_limit()
     host, port = endpoint.split(":")
     with contextlib.ExitStack() as stack:
         for number in range(count):

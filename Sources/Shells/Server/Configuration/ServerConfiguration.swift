@@ -151,6 +151,8 @@ extension PeerTransportSettings {
         dialer.localHost = configuration.peerSourceHost
         acceptor = configuration.acceptor
         server.maxBufferedByteCount = configuration.clientHTTP.maxBufferedByteCount
+        // A connection of a peer needs half as much memory outside the budgets.
+        server.maxConnectionCount = min(server.maxConnectionCount, 2 * configuration.clientHTTP.maxConnectionCount)
         let logger = configuration.logger
         log = { line in logger.log(line) }
     }

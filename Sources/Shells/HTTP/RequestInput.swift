@@ -1,0 +1,146 @@
+internal import NIOCore
+internal import NIOHTTP1
+
+/// Passes the input of an HTTP/1 connection to the decoder, one request at a time. Used only on its event loop.
+///
+/// ```
+///   bytes ──> RequestInput ──> decoder ──> RequestInput.Observer ──> parts of requests
+/// ```
+///
+/// The rest of a read waits here until the later handlers read again, and all further input waits in the socket. This
+/// rest and the decoder's incomplete fields count towards the memory that all connections share. The connection is
+/// closed if there is none.
+final class RequestInput: ChannelDuplexHandler, RemovableChannelHandler {
+    typealias InboundIn = ByteBuffer
+    typealias InboundOut = ByteBuffer
+    typealias OutboundIn = NIOAny
+
+    /// Reports the output of the decoder.
+    final class Observer: ChannelInboundHandler, RemovableChannelHandler {
+        typealias InboundIn = HTTPServerRequestPart
+
+        private let input: RequestInput
+
+        init(_ input: RequestInput) { self.input = input }
+
+        func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+            guard input.framing.decoded(unwrapInboundIn(data)) else { return context.close(promise: nil) }
+            context.fireChannelRead(data)
+        }
+
+        func errorCaught(context: ChannelHandlerContext, error: any Error) {
+            input.framing.failed()
+            context.fireErrorCaught(error)
+        }
+    }
+
+    /// Memory in bytes for each byte of a field in the decoder: itself, and three in a string if it is not valid UTF-8.
+    private static let fieldExpansion = 4
+    /// Memory in bytes that does not count, so that ordinary requests always continue.
+    private static let freeByteCount = fieldExpansion * HTTPRequestHead.freeByteCount
+
+    private let memory: RequestMemory
+    private var framing = RequestFraming()
+    /// The input that the decoder has not received.
+    private var held = ByteBuffer()
+    private var reservedByteCount = 0
+    /// Whether the later handlers wait for input.
+    private var isReadPending = false
+    /// Whether `deliver` is running or scheduled.
+    private var isDelivering = false
+    /// Whether the end of the input follows `held`.
+    private var isEndPending = false
+
+    init(_ memory: RequestMemory) { self.memory = memory }
+
+    /// Whether input has arrived behind the current request.
+    var hasHeldInput: Bool { held.readableBytes > 0 }
+
+    // MARK: Events
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        let input = unwrapInboundIn(data)
+        if hasHeldInput { held.writeImmutableBuffer(input) } else { held = input }
+        if !isDelivering { deliver(context) }
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if event as? ChannelEvent == .inputClosed, hasHeldInput {
+            isEndPending = true
+        } else {
+            context.fireUserInboundEventTriggered(event)
+        }
+    }
+
+    func read(context: ChannelHandlerContext) {
+        isReadPending = true
+        guard !isDelivering else { return }
+        guard hasHeldInput else { return context.read() }
+        // The caller may be in the middle of a response.
+        isDelivering = true
+        context.eventLoop.assumeIsolated().execute { self.deliver(context) }
+    }
+
+    func channelInactive(context: ChannelHandlerContext) {
+        (held, isEndPending) = (ByteBuffer(), false)
+        context.fireChannelInactive()
+    }
+
+    func handlerRemoved(context: ChannelHandlerContext) {
+        memory.release(byteCount: exchange(&reservedByteCount, with: 0))
+    }
+
+    // MARK: Delivery
+
+    private func deliver(_ context: ChannelHandlerContext) {
+        isDelivering = true
+        while isReadPending, let slice = framing.takeSlice(from: &held) {
+            isReadPending = false
+            context.fireChannelRead(wrapInboundOut(slice))
+            // The later handlers let this read pass only if they accept more input.
+            context.channel.read()
+        }
+        isDelivering = false
+        framing.skipEmptyLines(in: &held)
+        if hasHeldInput { held.compact() } else { held = ByteBuffer() }
+        guard context.channel.isActive else { return }
+        guard updateReservation() else { return context.close(promise: nil) }
+        guard !hasHeldInput else { return }
+        if exchange(&isEndPending, with: false) {
+            context.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
+        } else if isReadPending {
+            context.read()
+        }
+    }
+
+    /// Returns false if the memory is not available.
+    private func updateReservation() -> Bool {
+        let usedByteCount = held.storageCapacity + Self.fieldExpansion * framing.fieldByteCount
+        let byteCount = max(0, usedByteCount - Self.freeByteCount)
+        guard memory.reserve(byteCount: max(0, byteCount - reservedByteCount)) else { return false }
+        memory.release(byteCount: max(0, reservedByteCount - byteCount))
+        reservedByteCount = byteCount
+        return true
+    }
+}
+
+/// Creates the handlers that decode HTTP/1.
+///
+/// Each decoder is created in a statement before its handler, which completes the metadata of its type. The runtime of
+/// Swift 6.3 crashes if it checks a conformance of a generic class while another thread completes its type arguments.
+enum HTTP1Decoder {
+    static func forRequests(maxHeaderByteCount: Int) -> any ChannelHandler {
+        var limits = NIOHTTPDecoderLimitConfiguration()
+        limits.maxHeaderListSize = maxHeaderByteCount
+        limits.maxHeaderFieldSize = maxHeaderByteCount
+        let decoder = HTTPRequestDecoder(leftOverBytesStrategy: .fireError, limitConfiguration: limits)
+        // The decoder keeps the spaces before a value, which its limits do not count.
+        return ByteToMessageHandler(decoder, maximumBufferSize: 2 * maxHeaderByteCount)
+    }
+
+    static func forResponses() -> any ChannelHandler {
+        let decoder = HTTPResponseDecoder()
+        // After a response that changes the protocol, the decoder keeps all further input.
+        return ByteToMessageHandler(decoder, maximumBufferSize: 256 << 10)
+    }
+}
