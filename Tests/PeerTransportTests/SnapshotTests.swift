@@ -1,5 +1,6 @@
 import Environment
 import EtcdMessages
+import HTTP
 import Node
 import Primitives
 import RawSockets
@@ -156,6 +157,38 @@ import Testing
         #expect(b.wait { b.record.lines("receiving database snapshot") == 1 })
         #expect(try names(b).isEmpty)
         withExtendedLifetime(raw) {}
+    }
+
+    @Test func incompleteFilesAreLimited() throws {
+        let b = try TestPeer(0xA2)
+        let body = SnapshotBodyDecoder.head(message()) + [1]
+        func post(missingByteCount: Int) -> RawConnection {
+            let raw = RawConnection(port: b.port)
+            raw.request("POST", "/raft/snapshot", from: 0xA1, bodyByteCount: body.count + missingByteCount, body: body)
+            return raw
+        }
+        let senders = (0..<SnapshotReception.maxCount).map { _ in post(missingByteCount: 1) }
+        #expect(b.wait { b.record.lines("receiving database snapshot") == senders.count })
+        #expect(post(missingByteCount: 0).verdict().hasPrefix("503"))
+        senders[0].write([1])
+        #expect(senders[0].verdict().hasPrefix("204") && post(missingByteCount: 0).verdict().hasPrefix("204"))
+        #expect(try names(b) == ["0000000000000009.snap.db"])
+    }
+
+    /// A file is longer than the memory, which is released when it is written and when a request ends.
+    @Test func messagesAndUnwrittenDataShareTheMemoryForRequests() throws {
+        let b = try TestPeer(0xA2) {
+            ($0.server.maxBufferedByteCount, $0.maxUnwrittenByteCount) = (300_000, 1)
+            $0.server.lingerMilliseconds = 30_000
+        }
+        func post(messageByteCount: Int) -> String {
+            var message = message()
+            message.snapshot?.data = Bytes(repeating: 1, count: messageByteCount)
+            let (raw, file) = (RawConnection(port: b.port), Bytes(repeating: 1, count: 1 << 20))
+            raw.request("POST", "/raft/snapshot", from: 0xA1, body: SnapshotBodyDecoder.head(message) + file)
+            return String(raw.verdict().prefix(3))
+        }
+        #expect([200_000, 400_000, 200_000].map(post) == ["204", "503", "204"])
     }
 
     /// Truncated, corrupt and misdirected snapshots are rejected, and their files are removed.

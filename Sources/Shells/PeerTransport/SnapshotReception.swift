@@ -13,13 +13,20 @@ internal import Replica
 /// arrives (etcd v3.6 `server/etcdserver/api/rafthttp/http.go`, `snapshotHandler`; `api/snap/db.go`).
 ///
 /// Used only on the transport's event loop. Disk access runs on a worker thread. If it falls behind, reading from the
-/// connection pauses.
+/// connection pauses. The message and the unwritten data count towards the memory for the requests of all peers.
 final class SnapshotReception: HTTPBodyReceiver {
+    /// Maximum number of incomplete files, each of which needs a descriptor. A member has one leader, but the
+    /// connections of earlier ones stay until their timeout.
+    static let maxCount = 8
+
     private let connection: HTTPConnection
+    private let memory: RequestMemory
     private let hub: PeerHub
     private var body: SnapshotBodyDecoder
     private var file: ReceivedDatabase?
     private var unwrittenByteCount = 0
+    /// The reserved memory in bytes: that of the message and of the unwritten data.
+    private var reservedByteCount = 0
     private var start = NIODeadline.now()
     private var from = MemberID.none
     private var isFinished = false
@@ -27,14 +34,19 @@ final class SnapshotReception: HTTPBodyReceiver {
     init(connection: HTTPConnection, hub: PeerHub) {
         self.connection = connection
         self.hub = hub
+        memory = connection.memory
         body = SnapshotBodyDecoder(hub.decoder)
     }
+
+    deinit { memory.release(byteCount: reservedByteCount) }
 
     /// Whether too much data waits for the disk, so that reading pauses.
     var isBehind: Bool { unwrittenByteCount > hub.settings.maxUnwrittenByteCount }
 
     func receive(_ chunk: ByteBuffer) {
         if isFinished { return }
+        guard memory.reserve(byteCount: chunk.readableBytes) else { return rejectForCapacity() }
+        reservedByteCount += chunk.readableBytes
         var chunk = chunk
         if file == nil {
             do throws(PeerProtocolError) {
@@ -57,6 +69,10 @@ final class SnapshotReception: HTTPBodyReceiver {
             failed()
             connection.respond(
                 .error(500, "failed to process raft message (to mismatch member)", fields: cluster))
+            return false
+        }
+        guard hub.incompleteSnapshots.count < Self.maxCount else {
+            rejectForCapacity()
             return false
         }
         hub.counts.count(from) { $0.receivedSnapshots.inProgressCount += 1 }
@@ -84,6 +100,8 @@ final class SnapshotReception: HTTPBodyReceiver {
 
     private func wrote(_ byteCount: Int) {
         unwrittenByteCount -= byteCount
+        reservedByteCount -= byteCount
+        memory.release(byteCount: byteCount)
         if !isFinished && !isBehind { connection.resumeReading() }
     }
 
@@ -154,6 +172,12 @@ final class SnapshotReception: HTTPBodyReceiver {
         hub.incompleteSnapshots[ObjectIdentifier(self)] = nil
         hub.counts.count(from) { $0.receivedSnapshots.inProgressCount -= 1 }
         hub.diskWorker.submit { file.abandon() }
+    }
+
+    private func rejectForCapacity() {
+        cancel()
+        hub.log(.warning, "rejected database snapshot because too many requests of peers are in progress", fields)
+        connection.respond(.tooManyRequests)
     }
 
     private func reject(_ error: PeerProtocolError) {
