@@ -224,19 +224,10 @@ private struct JSONParser {
     private mutating func parseHexUnit() throws(JSONError) -> UInt16 {
         var unit: UInt16 = 0
         for _ in 0..<4 {
-            guard let byte = current, let digit = hexDigitValue(byte) else { throw error("expected four hex digits") }
+            guard let byte = current, let digit = byte.hexDigitValue else { throw error("expected four hex digits") }
             unit = unit << 4 | UInt16(digit)
             position += 1
         }
         return unit
-    }
-}
-
-private func hexDigitValue(_ byte: UInt8) -> UInt8? {
-    switch byte {
-    case UInt8(ascii: "0")...UInt8(ascii: "9"): byte - UInt8(ascii: "0")
-    case UInt8(ascii: "a")...UInt8(ascii: "f"): byte - UInt8(ascii: "a") + 10
-    case UInt8(ascii: "A")...UInt8(ascii: "F"): byte - UInt8(ascii: "A") + 10
-    default: nil
     }
 }

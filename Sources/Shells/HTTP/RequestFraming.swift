@@ -97,7 +97,7 @@ struct RequestFraming {
                 state = .body(remainingByteCount: skip(max(1, count)))
                 return bytes.count - rest.count
             case .chunkSize(let size):
-                guard let digit = Character(Unicode.Scalar(byte)).hexDigitValue else {
+                guard let digit = byte.hexDigitValue else {
                     state = .chunkExtension(size: size)
                     continue
                 }

@@ -61,13 +61,6 @@ package struct PeerURL: Equatable, Sendable {
 
     private static func isDigit(_ byte: UInt8) -> Bool { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte) }
 
-    private static func hexadecimalValue(_ byte: UInt8) -> UInt8? {
-        isDigit(byte)
-            ? byte - UInt8(ascii: "0")
-            : (UInt8(ascii: "a")...UInt8(ascii: "f")).contains(byte | 0x20)
-                ? (byte | 0x20) - UInt8(ascii: "a") + 10 : nil
-    }
-
     private static func scheme(_ text: ArraySlice<UInt8>) -> Bytes? {
         guard let first = text.first, isLetter(first),
             text.allSatisfy({ isLetter($0) || isDigit($0) || "+-.".utf8.contains($0) })
@@ -83,8 +76,8 @@ package struct PeerURL: Equatable, Sendable {
     }
 
     private static func escapedByte(_ text: ArraySlice<UInt8>, at position: Int) -> UInt8? {
-        guard position + 2 < text.endIndex, let high = hexadecimalValue(text[position + 1]),
-            let low = hexadecimalValue(text[position + 2])
+        guard position + 2 < text.endIndex, let high = text[position + 1].hexDigitValue,
+            let low = text[position + 2].hexDigitValue
         else { return nil }
         return high << 4 | low
     }
