@@ -2,6 +2,7 @@
 
 etcd 3.6.14 checks a certificate only during the handshake."""
 import contextlib
+import json
 import os
 import resource
 import shutil
@@ -18,7 +19,7 @@ from support.capacity import failure
 from support.certificates import Authority, replace
 from support.checks import check
 from support.http2_client import HTTP2Client
-from support.http_client import HTTPClient
+from support.http_client import HTTPClient, b64
 from support.ports import Certificates, SecureServer
 from support.servers import RELEASES, SERVER, Server, etcd_program, wait_until
 from support.variants import der
@@ -109,6 +110,36 @@ def test_established_connections(change: str, tmp_path: Path) -> None:
             check(f"{change}: {name} is closed within {CLOSING_SECONDS} s", connection.is_closed_within(max(0.1, deadline - time.monotonic())), "it is open")
         for name, connection in remaining.items():
             check(f"{change}: {name} of another client continues", connection.works(), server.log_tail())
+
+
+@pytest.mark.parametrize("together", [True, False], ids=["one record", "two records"])
+def test_no_pipelined_request_follows_a_revocation(together: bool, tmp_path: Path) -> None:
+    """The put waits behind a lock, in the server or in its socket, until the connection has been closed."""
+    certificates = Certificates(str(tmp_path))
+    authority, revocations = certificates.authority, str(tmp_path / "current.crl")
+    permitted, excluded = authority.issue("permitted"), authority.issue("excluded")
+    replace(authority.revoke(), revocations)
+    flags = ["--client-cert-auth", "--trusted-ca-file", authority.certificate, "--client-crl-file", revocations]
+    with SecureServer(certificates, flags, permitted) as server, HTTPClient(server.endpoint, tls=certificates.context("http/1.1", pair=permitted)) as owner, \
+            contextlib.closing(IdleConnection(server.endpoint, certificates.context("http/1.1", pair=excluded), "/health")) as revoked:
+        def request(path: str, **fields: str) -> bytes:
+            body = json.dumps(fields)
+            return f"POST /v3/{path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode()
+
+        def count(key: str) -> int:
+            return int(owner.call("kv/range", key=b64(key), range_end=b64(key + "~")).get("count", 0))
+
+        leases = [owner.call("lease/grant", TTL=600)["ID"] for _ in range(2)]
+        held = owner.call("lock/lock", name=b64("lock"), lease=leases[0])["key"]
+        lock, put = request("lock/lock", name=b64("lock"), lease=leases[1]), request("kv/put", key=b64("key"))
+        revoked.client.connection.sock.sendall(lock + put * together)
+        assert wait_until(lambda: count("lock") == 2)
+        revoked.client.connection.sock.sendall(put)
+        replace(authority.revoke("excluded"), revocations)
+        assert revoked.is_closed_within(CLOSING_SECONDS)
+        check("the waiting call is cancelled", wait_until(lambda: count("lock") == 1, 5))
+        owner.call("lock/unlock", key=held)
+        check("the put is not executed", not wait_until(lambda: count("key"), 1))
 
 
 def test_revocation_while_the_list_keeps_changing(tmp_path: Path) -> None:

@@ -39,7 +39,8 @@ int martlet_epoll_wait(int epoll, martlet_readiness *ready, int timeout_millisec
             .descriptor = events[index].data.fd,
             .has_input = found & EPOLLIN,
             .accepts_output = found & (EPOLLOUT | EPOLLHUP | EPOLLERR),
-            .has_hung_up = found & (EPOLLRDHUP | EPOLLHUP | EPOLLERR)};
+            .has_hung_up = found & (EPOLLRDHUP | EPOLLHUP | EPOLLERR),
+            .is_broken = found & (EPOLLHUP | EPOLLERR)};
     }
     return count;
 }

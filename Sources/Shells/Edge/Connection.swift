@@ -99,6 +99,10 @@ package final class Connection: @unchecked Sendable {
     /// Whether the other side has ended its output or the connection has failed. Input may be left.
     package var hasHungUp: Bool { socket.hasHungUp }
 
+    /// Whether the connection was reset, or ended because its certificate is no longer permitted. Input may be left,
+    /// but a server must not keep its requests for later.
+    package var isBroken: Bool { socket.isBroken }
+
     package func read(into buffer: UnsafeMutableBufferPointer<UInt8>) -> Input {
         guard !isClosed else { return .end }
         let target = UnsafeMutableRawBufferPointer(buffer)

@@ -9,6 +9,8 @@ final class Socket {
     private(set) var mayHaveInput = true
     /// Whether the other side has ended its output, which may not have been read completely.
     private(set) var hasHungUp = false
+    /// Whether both directions have ended.
+    private(set) var isBroken = false
     private(set) var acceptsOutput = true
     /// The poller that must watch the output from the first incomplete write on; nil if it does so already.
     var inputPoller: Poller?
@@ -30,6 +32,7 @@ final class Socket {
     func update(_ readiness: martlet_readiness) {
         if readiness.has_input || readiness.has_hung_up { mayHaveInput = true }
         if readiness.has_hung_up { hasHungUp = true }
+        if readiness.is_broken { isBroken = true }
         if readiness.accepts_output { acceptsOutput = true }
     }
 

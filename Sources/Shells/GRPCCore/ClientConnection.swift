@@ -124,6 +124,8 @@ final class ClientConnection {
         readPipe()
         if filter.isClosed {
             discardInput()
+        } else if socket.isBroken {
+            abort()
         } else if acceptsInput, !socket.hasHungUp || next != .backend {
             // A client could otherwise open and reset streams faster than their messages are handled.
             if reads.count <= context.settings.batchStreamCount { receive() }

@@ -76,7 +76,7 @@ final class ConnectionChannel: BaseChannel, @unchecked Sendable {
             send()
             receive()
             // An early response, such as a rejection, can precede the failure of a write.
-            if let error = connection.writeFailure, !wantsInput { fail(error) }
+            if !wantsInput, let error = connection.writeFailure ?? (connection.isBroken ? .closed : nil) { fail(error) }
         }
     }
 

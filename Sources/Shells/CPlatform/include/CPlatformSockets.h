@@ -16,6 +16,8 @@ typedef struct martlet_readiness {
     bool accepts_output;
     // Whether the other side has ended its output, or the connection has failed.
     bool has_hung_up;
+    // Whether both directions have ended, for example after a reset or `shutdown`.
+    bool is_broken;
 } martlet_readiness;
 
 enum { MARTLET_MAX_READY = 256 };
