@@ -11,7 +11,7 @@ from typing import Iterator
 import pytest
 
 from support.attacks import ATTACKS, FRAME_SIZE, START
-from support.capacity import WITH_LITTLE_MEMORY, PlainServer
+from support.capacity import FEW_DESCRIPTORS, WITH_FEW_DESCRIPTORS, WITH_LITTLE_MEMORY, PlainServer, failure, idle_connections
 from support.checks import check, note
 from support.http2 import ACK, DATA, END_HEADERS, HEADERS, PREFACE, REQUEST, SETTINGS, frame, headers, message
 from support.http2_client import HTTP2Client
@@ -105,3 +105,12 @@ def test_expensive_messages_delay_only_their_connection() -> None:
         count = handled() - before
         check("a renewal does not wait for a message of each stream", 0 < count < renewals * len(streams), count)
         server.kill()
+
+
+@pytest.mark.parametrize(("flooded", "other", "path"), [("peer", "metrics", "/livez"), ("metrics", "peer", "/version")])
+def test_floods_of_two_ports(flooded: str, other: str, path: str) -> None:
+    """Silent connections need no certificate."""
+    with PlainServer(WITH_FEW_DESCRIPTORS) as server, idle_connections(server, server.endpoint, FEW_DESCRIPTORS, b""), \
+            idle_connections(server, server.ports[flooded], FEW_DESCRIPTORS // 2, b""):
+        problem = failure(server.ports[other], path, source="127.0.0.2")
+        check(f"the {other} port serves {path} beside floods of the client and {flooded} ports", not problem, problem)

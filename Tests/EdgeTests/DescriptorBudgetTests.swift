@@ -4,7 +4,7 @@ import Testing
 
 @Suite struct DescriptorBudgetTests {
     @Test(arguments: [
-        (DescriptorBudget.Kind.clients, 1024, 874), (.probes, 1024, 924), (.peers, 1024, 974),
+        (DescriptorBudget.Kind.clients, 1024, 874), (.probes, 1024, 974), (.peers, 1024, 974),
         (.clients, 65_536, 61_440), (.clients, 151, 1),
     ])
     func descriptorsAreReserved(kind: DescriptorBudget.Kind, limit: Int32, firstReserved: Int32) throws {
@@ -13,12 +13,25 @@ import Testing
         #expect(budget.admit(firstReserved, from: 1) == .exhausted)
     }
 
+    @Test(arguments: [[DescriptorBudget.Kind.peers, .probes], [.probes, .peers]])
+    func peersAndProbesLeaveDescriptorsForEachOther(order: [DescriptorBudget.Kind]) throws {
+        // Clients and optional outgoing connections have all lower descriptors.
+        var next: Int32 = 899
+        for kind in order {
+            let (budget, first) = (try DescriptorBudget(kind, limit: 1024), next)
+            while budget.admit(next, from: UInt64(next)) == .admitted { next += 1 }
+            #expect(next - first == (kind == .peers ? 50 : 25))
+            budget.release(first, from: UInt64(first))
+            #expect(budget.admit(first, from: 1) == .admitted && budget.admit(first, from: 2) == .exhausted)
+        }
+    }
+
     @Test func peersAndProbesHaveAShare() throws {
         #expect(try DescriptorBudget(.peers, limit: 1024).measureRoom() == 512)
         let budget = try DescriptorBudget(.probes, limit: 1024)
         #expect(budget.admit(1023, from: 1) == .exhausted)
         #expect((0..<200).count { budget.admit(0, from: $0) == .admitted } == 128)
-        budget.release(from: 0)
+        budget.release(0, from: 0)
         #expect(budget.measureRoom() == 1)
     }
 

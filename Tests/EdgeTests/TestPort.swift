@@ -89,7 +89,7 @@ extension DescriptorBudget {
     /// Returns the number of further connections that the budget admits from new networks.
     func measureRoom() -> Int {
         let networks = ((1 << 50)..<UInt64.max).prefix { admit(0, from: $0) == .admitted }
-        for network in networks { release(from: network) }
+        for network in networks { release(0, from: network) }
         return networks.count
     }
 }

@@ -184,7 +184,7 @@ package final class Connection: @unchecked Sendable {
         detach()
         socket.dropOutput()
         _ = Glibc.close(socket.descriptor)
-        budget?.release(from: origin.network)
+        budget?.release(socket.descriptor, from: origin.network)
     }
 }
 

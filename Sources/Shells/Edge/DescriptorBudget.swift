@@ -11,10 +11,13 @@ internal import Synchronization
 /// 0                                          limit - reserve                    limit
 /// | clients ─────────────────────────────────────>|                               |
 /// | optional outgoing connections ────────────────────>|                          |
-/// | probes, at most an eighth of the limit ────────────────>|                     |
+/// | probes, at most an eighth of the limit ──────────────────────────>|           |
 /// | peers, at most half ─────────────────────────────────────────────>|           |
 /// | files and other outgoing connections ────────────────────────────────────────>|
 /// ```
+///
+/// Probes may use a sixth of the reserve, and peers a third. A flood of clients and of one of these kinds therefore
+/// leaves descriptors for the other kind.
 ///
 /// A network may have at most 16 times as many connections as are still free (dynamic thresholds; Choudhury and Hahne,
 /// 1998). It therefore leaves room for others, even if its connections wait long for their turns. Two networks
@@ -41,22 +44,24 @@ package final class DescriptorBudget: Sendable {
     /// Number of outgoing connections for requests that are not optional: half of the smallest reserve for files.
     package static let guaranteedOutgoingCount = Int(minReserve / 6)
 
-    /// The lowest descriptor that the connections may not use.
-    let maxDescriptor: Int32
+    /// The descriptors of the reserve that probes and peers share, and how many of them the connections may use.
+    private let reserved: Range<Int32>
+    private let maxReservedCount: Int
     let maxCount: Int
-    /// The number of all connections, and that of each network with any.
-    private let counts = Mutex((all: 0, networks: [UInt64: Int]()))
+    /// The number of all connections, of those in the reserve, and of those of each network with any.
+    private let counts = Mutex((all: 0, reserved: 0, networks: [UInt64: Int]()))
 
     /// - Parameter limit: The limit of open files; nil for that of the process.
     package init(_ kind: Kind, limit: Int32? = nil) throws(NetworkError) {
         let limit = limit ?? Self.processLimit
         guard limit > Self.minReserve else { throw .descriptorLimitTooLow(limit) }
         let reserve = Self.reserve(of: limit)
-        (maxDescriptor, maxCount) =
+        reserved = limit - reserve..<limit - reserve / 3
+        (maxReservedCount, maxCount) =
             switch kind {
-            case .clients: (limit - reserve, .max)
-            case .probes: (limit - 2 * reserve / 3, Int(limit / 8))
-            case .peers: (limit - reserve / 3, Int(limit / 2))
+            case .clients: (0, .max)
+            case .probes: (Int(reserve / 6), Int(limit / 8))
+            case .peers: (Int(reserve / 3), Int(limit / 2))
             }
     }
 
@@ -86,11 +91,13 @@ package final class DescriptorBudget: Sendable {
     ///     network's share.
     func admit(_ descriptor: Int32, from network: UInt64, yieldingCount: Int = 0) -> Decision {
         counts.withLock { counts in
-            let freeCount = min(Int(maxDescriptor - descriptor), maxCount - counts.all)
+            let ownCount = Int(max(0, reserved.lowerBound - descriptor)) + maxReservedCount - counts.reserved
+            let freeCount = min(ownCount, Int(reserved.upperBound - descriptor), maxCount - counts.all)
             guard freeCount > 0 else { return .exhausted }
             let share = Self.shareFactor * (freeCount + yieldingCount)
             guard counts.networks[network, default: 0] < share else { return .aboveShare }
             counts.all += 1
+            if reserved.contains(descriptor) { counts.reserved += 1 }
             counts.networks[network, default: 0] += 1
             return .admitted
         }
@@ -98,10 +105,11 @@ package final class DescriptorBudget: Sendable {
 
     func count(of network: UInt64) -> Int { counts.withLock { $0.networks[network, default: 0] } }
 
-    func release(from network: UInt64) {
+    func release(_ descriptor: Int32, from network: UInt64) {
         counts.withLock { counts in
             guard let count = counts.networks[network] else { unreachable("only admitted connections are released") }
             counts.all -= 1
+            if reserved.contains(descriptor) { counts.reserved -= 1 }
             counts.networks[network] = count > 1 ? count - 1 : nil
         }
     }
