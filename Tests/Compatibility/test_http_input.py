@@ -1,6 +1,7 @@
 """Tests the memory of HTTP/1 input that waits before or in the decoder (`RequestInput`), with a limit of 512 MiB."""
 import contextlib
 import os
+import signal
 import socket
 import struct
 
@@ -36,6 +37,25 @@ def test_incomplete_heads_behind_requests_on_the_peer_port() -> None:
                     connection.recv(4096)
         megabytes = server.memory("VmHWM") >> 20
         check("900 incomplete heads need at most 220 MB", megabytes <= 220, f"{megabytes} MB")
+
+
+@pytest.mark.parametrize("address_count", [1, 250])
+def test_a_burst_of_incomplete_heads_on_the_peer_port(address_count: int) -> None:
+    """All connections are read before the first rejected one is removed."""
+    raise_descriptor_limit()
+    with PlainServer(WITH_LITTLE_MEMORY) as server, contextlib.ExitStack() as stack:
+        connections = [stack.enter_context(socket.create_connection(server.ports["peer"].split(":"), PATIENCE, (f"127.0.1.{number % address_count + 1}", 0)))
+                       for number in range(1500)]
+        for connection in connections:
+            connection.sendall(b"GET ")
+        wait_until_idle(server)
+        server.process.send_signal(signal.SIGSTOP)
+        for connection in connections:
+            connection.sendall(b"/version HTTP/1.1\r\nA: " + b"\xff" * 60_000 + b"\r\nB")
+        server.process.send_signal(signal.SIGCONT)
+        wait_until_idle(server)
+        megabytes = server.memory("VmHWM") >> 20
+        check("1,500 heads need at most 220 MB", megabytes <= 220, f"{megabytes} MB")
 
 
 @pytest.mark.parametrize("rest", [b"GET / HTTP/1.1\r\n\r\n" * 200, b"POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n" + b"1\r\na\r\n" * 600],

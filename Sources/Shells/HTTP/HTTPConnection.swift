@@ -92,10 +92,9 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         timer = nil
         self.context = nil
         charge = nil
-        releaseBody()
+        dropRequest()
         switch exchange(&state, with: .closing) {
         case .responding: state = .responding
-        case .reading(.receive(let receiver)): receiver.cancel()
         case .streaming(let stream, let writer): writer.closed(stream)
         case .exchanging(let exchange): exchange.observer(.closed)
         default: break

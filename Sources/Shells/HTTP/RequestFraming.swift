@@ -32,6 +32,9 @@ struct RequestFraming {
 
     private static let (carriageReturn, lineFeed) = (UInt8(ascii: "\r"), UInt8(ascii: "\n"))
 
+    /// Maximum length in bytes of a slice with fields, whose memory counts only after the decoder has received it.
+    private static let maxFieldSliceByteCount = 4096
+
     /// Length in bytes of the head or the trailers that the decoder has received, but not completed.
     private(set) var fieldByteCount = 0
     private var state = State.idle
@@ -68,7 +71,7 @@ struct RequestFraming {
     private mutating func takeFields(from input: inout ByteBuffer) -> ByteBuffer {
         var fields = Bytes()
         var takenCount = 0
-        for byte in input.readableBytesView {
+        for byte in input.readableBytesView.prefix(Self.maxFieldSliceByteCount) {
             takenCount += 1
             if byte == Self.lineFeed, !followsCarriageReturn { fields.append(Self.carriageReturn) }
             fields.append(byte)

@@ -97,15 +97,14 @@ final class RequestInput: ChannelDuplexHandler, RemovableChannelHandler {
         while isReadPending, let slice = framing.takeSlice(from: &held) {
             isReadPending = false
             context.fireChannelRead(wrapInboundOut(slice))
+            guard reserve(heldByteCount: 0, context) else { return }
             // The later handlers let this read pass only if they accept more input.
             context.channel.read()
         }
         isDelivering = false
         framing.skipEmptyLines(in: &held)
         if hasHeldInput { held.compact() } else { held = ByteBuffer() }
-        guard context.channel.isActive else { return }
-        guard updateReservation() else { return context.close(promise: nil) }
-        guard !hasHeldInput else { return }
+        guard reserve(heldByteCount: held.storageCapacity, context), !hasHeldInput else { return }
         if exchange(&isEndPending, with: false) {
             context.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
         } else if isReadPending {
@@ -113,11 +112,15 @@ final class RequestInput: ChannelDuplexHandler, RemovableChannelHandler {
         }
     }
 
-    /// Returns false if the memory is not available.
-    private func updateReservation() -> Bool {
-        let usedByteCount = held.storageCapacity + Self.fieldExpansion * framing.fieldByteCount
-        let byteCount = max(0, usedByteCount - Self.freeByteCount)
-        guard memory.reserve(byteCount: max(0, byteCount - reservedByteCount)) else { return false }
+    /// Sets the reservation to the memory of the decoder's fields and of the waiting input. Returns false if the
+    /// connection is closed.
+    private func reserve(heldByteCount: Int, _ context: ChannelHandlerContext) -> Bool {
+        guard context.channel.isActive else { return false }
+        let byteCount = max(0, heldByteCount + Self.fieldExpansion * framing.fieldByteCount - Self.freeByteCount)
+        guard memory.reserve(byteCount: max(0, byteCount - reservedByteCount)) else {
+            context.close(promise: nil)
+            return false
+        }
         memory.release(byteCount: max(0, reservedByteCount - byteCount))
         reservedByteCount = byteCount
         return true
