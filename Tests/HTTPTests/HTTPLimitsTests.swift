@@ -59,6 +59,15 @@ import Testing
         }
     }
 
+    @Test(arguments: ["1.1\r\nProxy-Connection: close", "1.0\r\nProxy-Connection: keep-alive"])
+    func aConnectionThatIgnoresFurtherRequestsIsClosed(rest: String) throws {
+        try withServer { server in
+            let client = server.client()
+            client.write("GET /version HTTP/\(rest)\r\nHost: x\r\n\r\n")
+            #expect(client.message()?.fields["connection"] == "close" && client.isClosed())
+        }
+    }
+
     @Test func everyRequestHasOneHost() throws {
         try withServer { server in
             let none = server.client()

@@ -221,7 +221,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         // The decoder may be gone, so that the data is not a part of a request.
         if case .upgrading = state { return abort(context) }
         switch (unwrapInboundIn(data), state) {
-        case (.head(let head), .idle): begin(head.streamSafe, context)
+        case (.head(let head), .idle): begin(head.streamSafe, isLast: head.isLast, context)
         case (.body(let chunk), .reading(let action)): receive(chunk, action)
         case (.end(let trailers), .reading(let action)): perform(action, trailers, context)
         // Ignores the rest of a request that was rejected or already has its response.
@@ -229,7 +229,8 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         }
     }
 
-    private func begin(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
+    /// - Parameter isLast: The decoder's decision, which also follows `Proxy-Connection`.
+    private func begin(_ head: HTTPRequestHead, isLast: Bool, _ context: ChannelHandlerContext) {
         waitStart = .now()
         if let rejection = head.rejection { return reject(rejection) }
         let byteCount = head.excessByteCount
@@ -239,7 +240,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
             return reject(.invalidRequest(400))
         }
         request = received
-        isLastRequest = head.isLast
+        isLastRequest = isLast || head.isLast
         state = .reading(action)
         isExchange = if case .exchange = action { true } else { false }
         requestCount += 1
