@@ -175,10 +175,10 @@ import Testing
         #expect(try names(b) == ["0000000000000009.snap.db"])
     }
 
-    /// A file is longer than the memory, which is released when it is written and when a request ends.
-    @Test func messagesAndUnwrittenDataShareTheMemoryForRequests() throws {
+    /// The memory is released when a request ends. No chunk of the file would fit beside the message.
+    @Test func onlyTheMessageUsesTheMemoryForRequests() throws {
         let b = try TestPeer(0xA2) {
-            ($0.server.maxBufferedByteCount, $0.maxUnwrittenByteCount) = (300_000, 1)
+            ($0.server.maxBufferedByteCount, $0.maxUnwrittenByteCount) = (201_000, 1)
             $0.server.lingerMilliseconds = 30_000
         }
         func post(messageByteCount: Int) -> String {

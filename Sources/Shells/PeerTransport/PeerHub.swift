@@ -26,6 +26,9 @@ final class PeerHub {
     private var snapshotsInProgress: [ObjectIdentifier: SnapshotSending] = [:]
     /// The receptions that have a temporary file and wait for more data.
     var incompleteSnapshots: [ObjectIdentifier: SnapshotReception] = [:]
+    /// Memory in bytes of the received parts of all snapshots that wait for the disk.
+    var unwrittenByteCount = 0
+    var isSnapshotDiskBehind: Bool { unwrittenByteCount > settings.maxUnwrittenByteCount }
     /// Size of the received messages that the core has not processed yet, in bytes.
     private var unprocessedByteCount = 0
     private var pausedReaders: [(StreamReaderHandler, ChannelHandlerContext)] = []

@@ -13,19 +13,21 @@ internal import Replica
 /// arrives (etcd v3.6 `server/etcdserver/api/rafthttp/http.go`, `snapshotHandler`; `api/snap/db.go`).
 ///
 /// Used only on the transport's event loop. Disk access runs on a worker thread. If it falls behind, reading from the
-/// connection pauses. The message and the unwritten data count towards the memory for the requests of all peers.
+/// connection pauses. The message counts towards the memory for the requests of all peers. The file has a separate
+/// limit, so that other requests cannot prevent a member from catching up.
 final class SnapshotReception: HTTPBodyReceiver {
     /// Maximum number of incomplete files, each of which needs a descriptor. A member has one leader, but the
     /// connections of earlier ones stay until their timeout.
     static let maxCount = 8
+    /// Memory in bytes that a write needs in addition to its data.
+    private static let writeOverheadByteCount = 256
 
     private let connection: HTTPConnection
     private let memory: RequestMemory
     private let hub: PeerHub
     private var body: SnapshotBodyDecoder
     private var file: ReceivedDatabase?
-    private var unwrittenByteCount = 0
-    /// The reserved memory in bytes: that of the message and of the unwritten data.
+    /// The reserved memory of the message, in bytes.
     private var reservedByteCount = 0
     private var start = NIODeadline.now()
     private var from = MemberID.none
@@ -41,19 +43,21 @@ final class SnapshotReception: HTTPBodyReceiver {
     deinit { memory.release(byteCount: reservedByteCount) }
 
     /// Whether too much data waits for the disk, so that reading pauses.
-    var isBehind: Bool { unwrittenByteCount > hub.settings.maxUnwrittenByteCount }
+    var isBehind: Bool { file != nil && hub.isSnapshotDiskBehind }
 
     func receive(_ chunk: ByteBuffer) {
         if isFinished { return }
-        guard memory.reserve(byteCount: chunk.readableBytes) else { return rejectForCapacity() }
-        reservedByteCount += chunk.readableBytes
         var chunk = chunk
         if file == nil {
+            let byteCount: Int
             do throws(PeerProtocolError) {
-                chunk.moveReaderIndex(forwardBy: try body.take(chunk.readableBytesSpan))
+                byteCount = try body.take(chunk.readableBytesSpan)
             } catch {
                 return reject(error)
             }
+            guard memory.reserve(byteCount: byteCount) else { return rejectForCapacity() }
+            reservedByteCount += byteCount
+            chunk.moveReaderIndex(forwardBy: byteCount)
             guard let message = body.message, begin(message) else { return }
         }
         if chunk.readableBytes > 0 { write(Bytes(chunk.readableBytesView)) }
@@ -71,7 +75,8 @@ final class SnapshotReception: HTTPBodyReceiver {
                 .error(500, "failed to process raft message (to mismatch member)", fields: cluster))
             return false
         }
-        guard hub.incompleteSnapshots.count < Self.maxCount else {
+        // The writes of closed connections can still wait for the disk.
+        guard hub.incompleteSnapshots.count < Self.maxCount, !hub.isSnapshotDiskBehind else {
             rejectForCapacity()
             return false
         }
@@ -89,20 +94,21 @@ final class SnapshotReception: HTTPBodyReceiver {
 
     private func write(_ bytes: Bytes) {
         guard let file else { return }
-        unwrittenByteCount += bytes.count
+        let byteCount = bytes.count + Self.writeOverheadByteCount
+        hub.unwrittenByteCount += byteCount
         let bound = NIOLoopBound(self, eventLoop: hub.loop)
         let loop = hub.loop
         hub.diskWorker.submit {
             file.write(bytes)
-            loop.execute { bound.value.wrote(bytes.count) }
+            loop.execute { bound.value.wrote(byteCount) }
         }
     }
 
     private func wrote(_ byteCount: Int) {
-        unwrittenByteCount -= byteCount
-        reservedByteCount -= byteCount
-        memory.release(byteCount: byteCount)
-        if !isFinished && !isBehind { connection.resumeReading() }
+        let wasBehind = hub.isSnapshotDiskBehind
+        hub.unwrittenByteCount -= byteCount
+        guard wasBehind, !hub.isSnapshotDiskBehind else { return }
+        for reception in hub.incompleteSnapshots.values { reception.connection.resumeReading() }
     }
 
     func end(trailers: [HTTPField]) {
