@@ -79,6 +79,27 @@ import Testing
         #expect(transaction.compare.count + transaction.success.count == 1_000_000)
     }
 
+    @Test func aRaftMessageWithMillionsOfVotersIsRejected() throws {
+        let voters = Bytes(repeating: 1, count: 8 << 20)
+        // The fields `snapshot`, `metadata`, `conf_state` and `voters`.
+        let bytes = ([0x0A, 0x0A, 0x12, 0x4A] as Bytes).reduce(voters) { [$1] + encodedVarint(UInt64($0.count)) + $0 }
+        guard case .unpackedTooLarge? = error(RaftMessage.self, bytes) else {
+            Issue.record("accepted, or rejected for another reason")
+            return
+        }
+    }
+
+    @Test func theLongestRaftMessagesOfMembersAreAccepted() throws {
+        // Each entry has a term and an index, in six bytes.
+        let count = (1 << 20) / 6
+        let bytes = (0..<count).flatMap { _ in [0x3A, 6, 0x10, 1, 0x18, 0x81, 0x80, 1] as Bytes }
+        var message = try RaftMessage(decoding: bytes)
+        #expect(message.entries.count == count)
+        message.entries = [RaftEntry()]
+        message.entries[0].data = Bytes(repeating: 1, count: 64 << 20)
+        #expect(try RaftMessage(decoding: message.encoded()).entries[0].data?.count == 64 << 20)
+    }
+
     @Test func aHundredThousandEmptyMessagesAreAccepted() throws {
         let transaction = try TxnRequest(decoding: (0..<100_000).flatMap { _ in [0x12, 0] as Bytes })
         #expect(transaction.success.count == 100_000)

@@ -15,6 +15,8 @@ package protocol EtcdMessage: Equatable, Sendable {
     /// Maximum memory of the unpacked message per encoded byte, in bytes. `MessageDecoder.baseByteLimit` is added to
     /// the total.
     static var maxUnpackedBytesPerByte: Int { get }
+    /// Maximum memory in bytes by which that ratio may let the unpacked message exceed its encoding.
+    static var maxUnpackedGrowthByteCount: Int { get }
     /// Whether a known field with another wire type is skipped like an unknown one, instead of being an error.
     ///
     /// etcd 3.7 accepts such a field in a client's request, and copies it into the log and into stored users and roles.
@@ -33,12 +35,20 @@ extension EtcdMessage {
     /// Enough for short entries and keys. A message that consists of empty messages of two bytes each exceeds it.
     package static var maxUnpackedBytesPerByte: Int { 16 }
 
+    package static var maxUnpackedGrowthByteCount: Int { .max }
+
     package static var skipsMistypedFields: Bool { false }
 
     /// Returns the encoded message.
     package func encoded() -> Bytes {
         BackwardWriter.write(byteCount: encodedByteCount) { encode(into: &$0) }
     }
+}
+
+extension RaftMessage {
+    /// Enough for 1 MiB of empty entries. A longer message has a single entry (etcd v3.6 `server/etcdserver/raft.go`,
+    /// `maxSizePerMsg`) or a snapshot, whose bytes do not grow.
+    package static var maxUnpackedGrowthByteCount: Int { 32 << 20 }
 }
 
 extension InternalRaftRequest {

@@ -51,7 +51,7 @@ extension EtcdMessage {
     fileprivate static var unpacking: MessageUnpacker.Parameters {
         unsafe MessageUnpacker.Parameters(
             descriptor: schema.descriptor, maxDepth: maxDepth, maxBytesPerByte: maxUnpackedBytesPerByte,
-            skipsMistypedFields: skipsMistypedFields)
+            maxGrowthByteCount: maxUnpackedGrowthByteCount, skipsMistypedFields: skipsMistypedFields)
     }
 }
 
@@ -65,6 +65,8 @@ private struct MessageUnpacker: ~Copyable {
         var maxDepth: Int
         /// See `EtcdMessage.maxUnpackedBytesPerByte`.
         var maxBytesPerByte: Int
+        /// See `EtcdMessage.maxUnpackedGrowthByteCount`.
+        var maxGrowthByteCount: Int
         var skipsMistypedFields: Bool
     }
 
@@ -113,7 +115,8 @@ private struct MessageUnpacker: ~Copyable {
     private mutating func unpack(
         _ bytes: UnsafeRawBufferPointer, _ scan: MessageScan, _ parameters: Parameters
     ) throws(MessageError) -> UnsafeRawPointer {
-        let limit = unsafe MessageDecoder.baseByteLimit + parameters.maxBytesPerByte * bytes.count
+        let growth = unsafe min((parameters.maxBytesPerByte - 1) * bytes.count, parameters.maxGrowthByteCount)
+        let limit = MessageDecoder.baseByteLimit + bytes.count + growth
         guard scan.unpackedByteCount <= limit else {
             throw .unpackedTooLarge(byteCount: scan.unpackedByteCount, limit: limit)
         }
