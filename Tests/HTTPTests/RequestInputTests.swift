@@ -112,6 +112,21 @@ import Testing
         #expect(handler.bodies.count == 1 - errorCount && handler.errorCount == errorCount && channel.isActive)
     }
 
+    @Test func noRequestIsDecodedAfterTheLastResponse() throws {
+        /// An `EmbeddedChannel` would close both directions.
+        final class HalfClosure: ChannelOutboundHandler {
+            typealias OutboundIn = NIOAny
+
+            func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {}
+        }
+        let (channel, handler) = try connect()
+        try channel.pipeline.syncOperations.addHandler(HalfClosure(), position: .first)
+        try channel.writeInbound(ByteBuffer(string: Self.get + Self.get))
+        channel.close(mode: .output, promise: nil)
+        handler.respond(channel)
+        #expect(handler.bodies.count == 1 && channel.isActive)
+    }
+
     /// Each input needs between a third and a half of the memory.
     @Test(arguments: [
         String(repeating: get, count: 2000), "GET / HTTP/1.1\r\nA: " + String(repeating: "a", count: 15_000),

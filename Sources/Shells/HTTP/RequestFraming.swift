@@ -43,13 +43,11 @@ struct RequestFraming {
     private var isLineEmpty = true
     private var followsCarriageReturn = false
 
-    private var isBetweenRequests: Bool { state == .idle || state == .discarding }
-
     // MARK: Input
 
     /// Removes empty lines between requests (RFC 9112, section 2.2).
     func skipEmptyLines(in input: inout ByteBuffer) {
-        guard isBetweenRequests else { return }
+        guard state == .idle || state == .discarding else { return }
         let text = input.readableBytesView.firstIndex { $0 != Self.carriageReturn && $0 != Self.lineFeed }
         input.moveReaderIndex(to: text ?? input.writerIndex)
     }
@@ -122,9 +120,11 @@ struct RequestFraming {
 
     // MARK: Output of the decoder
 
-    /// Notes a decoded part. Returns false if it belongs to a further request in the same slice.
+    /// Notes a decoded part. Returns false if it must be dropped.
     mutating func decoded(_ part: HTTPServerRequestPart) -> Bool {
-        guard !isBetweenRequests else { return false }
+        // A second request in one slice would mean that the decoder divides the input differently.
+        if state == .idle { discard() }
+        guard state != .discarding else { return false }
         switch part {
         case .head(let head):
             // The decoder rejects a length beside chunks, and ends a request without either at once.
@@ -140,6 +140,6 @@ struct RequestFraming {
         return true
     }
 
-    /// Notes an error of the decoder, which keeps its incomplete fields.
-    mutating func failed() { state = .discarding }
+    /// Drops all further input. The decoder keeps its incomplete fields.
+    mutating func discard() { state = .discarding }
 }

@@ -24,12 +24,11 @@ final class RequestInput: ChannelDuplexHandler, RemovableChannelHandler {
         init(_ input: RequestInput) { self.input = input }
 
         func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-            guard input.framing.decoded(unwrapInboundIn(data)) else { return context.close(promise: nil) }
-            context.fireChannelRead(data)
+            if input.framing.decoded(unwrapInboundIn(data)) { context.fireChannelRead(data) }
         }
 
         func errorCaught(context: ChannelHandlerContext, error: any Error) {
-            input.framing.failed()
+            input.framing.discard()
             context.fireErrorCaught(error)
         }
     }
@@ -79,6 +78,12 @@ final class RequestInput: ChannelDuplexHandler, RemovableChannelHandler {
         // The caller may be in the middle of a response.
         isDelivering = true
         context.eventLoop.assumeIsolated().execute { self.deliver(context) }
+    }
+
+    /// After the close of the output, the later handlers would read and drop any number of requests in one turn.
+    func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
+        framing.discard()
+        context.close(mode: mode, promise: promise)
     }
 
     func channelInactive(context: ChannelHandlerContext) {
