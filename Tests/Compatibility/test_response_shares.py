@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from support.capacity import WITH_LITTLE_MEMORY
+from support.capacity import WITH_LITTLE_MEMORY, wait_until_idle
 from support.http2 import PREFACE, SETTINGS, frame
 from support.messages import encode
 from support.servers import wait_until
@@ -104,3 +104,14 @@ def test_a_short_range_stream_does_not_fail_because_of_the_budget():
             assert wait_until(lambda: server.metric(USED) >= 128 * MB)
             stream = client.channel.unary_stream("/etcdserverpb.KV/RangeStream")(encode("etcdserverpb.RangeRequest", {"key": b"short"}), timeout=60)
             assert b"value" in next(stream)
+
+
+def test_range_streams_that_wait_for_their_next_slice():
+    """A job reads nine further records for each of 13,000 streams."""
+    with filled(MB, WITH_LITTLE_MEMORY) as (server, client, _), contextlib.ExitStack() as stack:
+        for number in range(10):
+            client.call("KV/Put", key=b"a%d" % number, value=bytes(1_400_000))
+        for _ in range(130):
+            stack.enter_context(unread(server, "/etcdserverpb.KV/RangeStream", "etcdserverpb.RangeRequest", {"key": b"a", "range_end": b"b"}, 100, "127.0.0.2", SMALL_WINDOW))
+        wait_until_idle(server)
+        assert server.memory("VmHWM") < 450 * MB, server.memory("VmHWM") // MB

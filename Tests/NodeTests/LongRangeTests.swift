@@ -194,6 +194,20 @@ import Testing
         #expect(member.reply(to: tokens[39]) == .failure(.compacted) && member.node.rangeStreams.openCount == 0)
     }
 
+    @Test func theRecordsOfAJobCountWhileTheirStreamWaits() throws {
+        let member = try member()
+        for number in 0..<20 { member.put("long \(100 + number)", Bytes(repeating: 1, count: 10_000)) }
+        member.settle()
+        var request = RangeRequest()
+        (request.key, request.rangeEnd, request.serializable) = (Bytes(text: "long"), [0], true)
+        member.node.rangeStreams.open(request, member.token())
+        member.pump()
+        guard case .rangeChunk(let job)? = member.readJobs.popLast() else { throw EtcdError.compacted }
+        while job.range.cursor.recordCount < 10 { _ = try job.range.step(budget: job.slice) }
+        member.node.rangeStreams.read(job, nil)
+        #expect(member.node.state.responses.usedByteCount >= 100_000)
+    }
+
     /// The short records raise the number of records per chunk.
     @Test func aChunkOfARangeStreamEndsBeforeItExceedsTheBudget() throws {
         let member = try member { $0.responses.maxByteCount = 60_000 }

@@ -190,13 +190,18 @@ package final class RangeStreams: Component {
         if stream.isChunkReady, !state.responses.isLarge(byteCount: stream.cursor.memoryByteCount, token) {
             return announceChunk(stream, token)
         }
+        try reserve(stream, token)
+        if stream.isChunkReady { return announceChunk(stream, token) }
+        waitingForJob.add(token, token, client: stream.client)
+    }
+
+    /// Reserves the memory of a stream's next chunk so far.
+    private func reserve(_ stream: Stream, _ token: RequestToken) throws(MVCCError) {
         do throws(EtcdError) {
             try state.responses.reserve(stream.cursor.size, for: token, pace: nil)
         } catch {
             throw .etcd(error)
         }
-        if stream.isChunkReady { return announceChunk(stream, token) }
-        waitingForJob.add(token, token, client: stream.client)
     }
 
     private func startJob(_ stream: Stream, _ token: RequestToken) throws(MVCCError) {
@@ -222,6 +227,9 @@ package final class RangeStreams: Component {
         if let error { return fail(job.token, error) }
         stream.cursor = job.range.cursor.take()
         activate(stream, job.token)
+        // The next slice can wait behind thousands of other streams.
+        guard state.responses.isLarge(byteCount: stream.cursor.memoryByteCount, job.token) else { return }
+        proceed(job.token, with: reserve)
     }
 
     private func fail(_ token: RequestToken, _ error: MVCCError) {
