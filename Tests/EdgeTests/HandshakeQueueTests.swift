@@ -66,6 +66,31 @@ import Testing
         #expect(drain(&queue) == [30, 10, 10, 10, 30, 10, 10, 10, 30, 10, 30])
     }
 
+    /// Each hostile network has queued all of its steps before the first one.
+    @Test func networksWithSlowStepsDelayANewOneByOneStep() throws {
+        var queue = HandshakeQueue<UInt64>()
+        let slow = 16 * HandshakeQueue<UInt64>.ordinaryNanoseconds
+        var now: UInt64 = 0
+        func step() throws -> UInt64 {
+            while true {
+                now = max(now, try #require(queue.nextTime))
+                guard let duration = queue.next(now: now) else { continue }
+                now += duration
+                queue.charge(duration: duration, now: now)
+                return duration
+            }
+        }
+        for number in 0..<UInt64(300) { queue.append(slow, from: number % 30, isFirstStep: false) }
+        for _ in 0...30 { #expect(try step() == slow) }
+        for isFirstStep in [true, false] {
+            queue.append(1, from: 99, isFirstStep: isFirstStep)
+            #expect(try step() == 1 && step() == slow)
+        }
+        // New networks cannot exclude the slow ones.
+        for network in 100..<UInt64(200) { queue.append(slow / 16, from: network, isFirstStep: true) }
+        #expect(try (0...16).map { _ in try step() }.contains(slow))
+    }
+
     @Test func slowKnownNetworksExcludeNoOthers() {
         var queue = HandshakeQueue<UInt64>()
         queue.markKnown(0)

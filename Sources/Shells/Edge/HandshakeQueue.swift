@@ -5,81 +5,116 @@ internal import X509
 
 /// The order in which an acceptor performs the steps of handshakes. One step with hostile certificates can take 0.3 s.
 ///
-/// Networks take turns. Those from which a verified certificate has come share half of the time, so that strangers
-/// delay a known peer by one step, however many addresses they have. Times are in nanoseconds on a monotonic clock.
+/// Networks take turns within their `Rank`. Each rank receives as much time as the lower ones together. Strangers
+/// therefore delay a known peer by one step, however many addresses they have, and each address can delay new clients
+/// with only one slow step. Times are in nanoseconds on a monotonic clock.
 struct HandshakeQueue<Element> {
-    /// The steps of a group of networks.
+    private enum Rank: Int, CaseIterable {
+        /// A verified certificate has come from the network.
+        case known
+        case new
+        /// A step of the network has been slow.
+        case slow
+    }
+
+    private struct Step {
+        let element: Element
+        let network: UInt64
+        let isFirst: Bool
+    }
+
+    /// The steps of a rank.
     private struct Steps {
         /// Number of further steps for each first step. An ordinary handshake needs one or two.
         private static var furtherCountPerFirst: Int { 4 }
 
-        var first = RoundRobinQueue<Element>()
-        var further = RoundRobinQueue<Element>()
+        private var first = RoundRobinQueue<Step>()
+        private var further = RoundRobinQueue<Step>()
         var pauseEnd: UInt64 = 0
+        /// Time that the rank may use before the next step of a lower one.
+        var credit: UInt64 = 0
         /// Number of further steps since the latest first step.
         private var furtherCount = 0
 
         /// The earliest time of the next step; `max` if there is none.
         var nextTime: UInt64 { first.isEmpty && further.isEmpty ? .max : pauseEnd }
 
+        mutating func append(_ step: Step) {
+            if step.isFirst { first.append(step, from: step.network) } else { further.append(step, from: step.network) }
+        }
+
         /// Handshakes in progress mostly precede new handshakes, which could otherwise evict them. Neither kind can
         /// exclude the other.
-        mutating func next() -> Element? {
-            if furtherCount < Self.furtherCountPerFirst || first.isEmpty, let element = further.next() {
+        mutating func next() -> Step? {
+            if furtherCount < Self.furtherCountPerFirst || first.isEmpty, let step = further.next() {
                 furtherCount += 1
-                return element
+                return step
             }
             furtherCount = 0
             return first.next()
         }
 
         mutating func removeAll(where isRemoved: (Element) -> Bool) {
-            first.removeAll(where: isRemoved)
-            further.removeAll(where: isRemoved)
+            first.removeAll { isRemoved($0.element) }
+            further.removeAll { isRemoved($0.element) }
         }
     }
 
-    /// Maximum number of known networks. A further one replaces an arbitrary one.
+    /// Maximum number of known networks, and of slow ones. A further one replaces an arbitrary one.
     static var maxKnownCount: Int { 16_384 }
 
-    /// Duration that no ordinary step exceeds. After a longer step, its group pauses for the excess, so that the
+    /// Duration that no ordinary step exceeds. After a longer step, its rank pauses for the excess, so that the
     /// acceptor can accept and read the connections that have arrived meanwhile.
     static var ordinaryNanoseconds: UInt64 { 10_000_000 }
 
     private var knownNetworks: Set<UInt64> = []
-    private var known = Steps()
-    private var others = Steps()
-    /// Time that the known networks may use before the next step of the others.
-    private var credit: UInt64 = 0
-    private var wasKnown = false
+    private var slowNetworks: Set<UInt64> = []
+    /// The steps by the raw value of their rank.
+    private var ranks = Rank.allCases.map { _ in Steps() }
+    /// The origin of the latest step.
+    private var latest = (rank: Rank.new, network: UInt64(0))
 
     /// The earliest time of the next step; nil if there is none.
-    var nextTime: UInt64? { [known.nextTime, others.nextTime].filter { $0 < .max }.min() }
+    var nextTime: UInt64? { ranks.lazy.map(\.nextTime).filter { $0 < .max }.min() }
 
     /// Notes that a client in a network has proven its certificate.
-    mutating func markKnown(_ network: UInt64) {
-        if knownNetworks.count >= Self.maxKnownCount, !knownNetworks.contains(network) { knownNetworks.removeFirst() }
-        knownNetworks.insert(network)
+    mutating func markKnown(_ network: UInt64) { Self.insert(network, into: &knownNetworks) }
+
+    private static func insert(_ network: UInt64, into networks: inout Set<UInt64>) {
+        if networks.count >= maxKnownCount, !networks.contains(network) { networks.removeFirst() }
+        networks.insert(network)
+    }
+
+    private func rank(of network: UInt64) -> Rank {
+        knownNetworks.contains(network) ? .known : slowNetworks.contains(network) ? .slow : .new
     }
 
     mutating func append(_ element: Element, from network: UInt64, isFirstStep: Bool) {
-        switch (knownNetworks.contains(network), isFirstStep) {
-        case (true, true): known.first.append(element, from: network)
-        case (true, false): known.further.append(element, from: network)
-        case (false, true): others.first.append(element, from: network)
-        case (false, false): others.further.append(element, from: network)
-        }
+        ranks[rank(of: network).rawValue].append(Step(element: element, network: network, isFirst: isFirstStep))
     }
 
     mutating func removeAll(where isRemoved: (Element) -> Bool) {
-        known.removeAll(where: isRemoved)
-        others.removeAll(where: isRemoved)
+        for index in ranks.indices { ranks[index].removeAll(where: isRemoved) }
     }
 
     /// Removes the next step; nil if none is due. `charge` must follow the step.
     mutating func next(now: UInt64) -> Element? {
-        wasKnown = known.nextTime <= now && (credit > 0 || others.nextTime > now)
-        return wasKnown ? known.next() : others.nextTime <= now ? others.next() : nil
+        while let rank = nextRank(now: now), let step = ranks[rank.rawValue].next() {
+            // A network can have queued many steps before its first slow one.
+            if rank == .new, self.rank(of: step.network) == .slow {
+                ranks[Rank.slow.rawValue].append(step)
+                continue
+            }
+            latest = (rank, step.network)
+            return step.element
+        }
+        return nil
+    }
+
+    /// Returns the highest rank with a step and with credit, or else the lowest with a step.
+    private func nextRank(now: UInt64) -> Rank? {
+        let ready = Rank.allCases.filter { ranks[$0.rawValue].nextTime <= now }
+        return ready.first { ranks[$0.rawValue].credit > 0 } ?? ready.last
     }
 
     /// Records the latest step, which has just ended.
@@ -90,10 +125,12 @@ struct HandshakeQueue<Element> {
     ///     then lasts as long as the whole step.
     mutating func charge(duration: UInt64, now: UInt64, hasBacklog: Bool = false) {
         let pauseEnd = now + duration - (hasBacklog ? 0 : min(duration, Self.ordinaryNanoseconds))
-        credit = wasKnown ? credit - min(credit, duration) : max(1, duration)
-        // The others must not fill the pause of the known networks.
-        others.pauseEnd = max(others.pauseEnd, pauseEnd)
-        if wasKnown { known.pauseEnd = pauseEnd }
+        let own = latest.rank.rawValue
+        ranks[own].credit -= min(ranks[own].credit, duration)
+        for higher in 0..<own { ranks[higher].credit = max(1, duration) }
+        // The lower ranks must not fill the pause.
+        for index in own..<ranks.count { ranks[index].pauseEnd = max(ranks[index].pauseEnd, pauseEnd) }
+        if duration > Self.ordinaryNanoseconds { Self.insert(latest.network, into: &slowNetworks) }
     }
 }
 
