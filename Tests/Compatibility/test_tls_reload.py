@@ -4,6 +4,7 @@ etcd 3.6.14 checks a certificate only during the handshake."""
 import contextlib
 import json
 import os
+import re
 import resource
 import shutil
 import socket
@@ -20,7 +21,7 @@ from support.certificates import Authority, replace
 from support.checks import check
 from support.http2_client import HTTP2Client
 from support.http_client import HTTPClient, b64
-from support.ports import Certificates, SecureServer
+from support.ports import Certificates, SecureServer, free_endpoint, set_flag
 from support.servers import RELEASES, SERVER, Server, etcd_program, wait_until
 from support.variants import der
 
@@ -225,6 +226,27 @@ def test_revocation_beside_a_certificate_that_openssl_rejects(tmp_path: Path) ->
         check("the revoked client is closed", watch.is_closed_within(CLOSING_SECONDS), server.log_tail())
         problems = [failure(server.endpoint, "/version", certificates.context(pair=pair)) for pair in (permitted, excluded)]
         check("only the other client can connect, with the server's previous certificate", not problems[0] and problems[1], problems)
+
+
+def test_probes_while_a_revocation_list_is_read(tmp_path: Path) -> None:
+    """Reading a pipe blocks like reading a very long list. No client connects, so only the scrapes notice the files."""
+    certificates, revocations, metrics = Certificates(str(tmp_path)), str(tmp_path / "current.crl"), free_endpoint()
+    authority, pair = certificates.authority, certificates.authority.issue("permitted")
+    replace(authority.revoke(), revocations)
+    server = SecureServer(certificates, ["--trusted-ca-file", authority.certificate, "--client-crl-file", revocations], pair)
+    set_flag(server, "--listen-metrics-urls", f"http://{metrics}")
+    with server, HTTPClient(metrics, 5) as client:
+        def remaining_seconds() -> float:
+            return float(re.findall(r'martlet_certificate_expiration\S*"client"\S* (\S+)', client.request("GET", "/metrics")[2])[0]) - time.time()
+
+        for new, path in zip(authority.issue("short", seconds=60), (certificates.certificate, certificates.key)):
+            replace(new, path)
+        check("the metric follows a new certificate", wait_until(lambda: remaining_seconds() <= 60))
+        os.mkfifo(revocations + ".pipe")
+        os.rename(revocations + ".pipe", revocations)
+        problems = {failure(metrics, path) for path in ("/metrics", "/livez") * 3}
+        check("scrapes and probes do not wait for the list", problems == {""}, problems)
+        server.kill()
 
 
 def test_a_pipe_is_read_only_once(tmp_path: Path) -> None:

@@ -72,7 +72,8 @@ struct EndpointCertificates: Sendable {
     /// Metrics that only Martlet has. They are omitted without certificates.
     var families: [MetricFamily] {
         let samples = stores.compactMap { endpoint, store in
-            store.current().certificates.validity.map {
+            // Probes share this thread, and a long revocation list takes seconds to read.
+            store.recent().certificates.validity.map {
                 MetricSample(Double($0.end), [MetricLabel("endpoint", endpoint)])
             }
         }

@@ -54,6 +54,8 @@ package final class CertificateStore: Sendable {
     package let files: CertificateFiles
     private let clock: any Clock
     private let state: Mutex<State>
+    /// The version in `state`, whose lock is held while files are read, and whether `recent` has started a thread.
+    private let published: Mutex<(version: Version, isRefreshing: Bool)>
     /// Receives the reason why changed files cannot be used.
     package let reportFailure: @Sendable (_ reason: String) -> Void
     /// Receives the reason why a client was rejected, and its address if it is known.
@@ -73,10 +75,26 @@ package final class CertificateStore: Sendable {
         let now = clock.monotonicNanoseconds()
         let version = Version(number: 0, certificates: try Certificates(files))
         state = Mutex(State(version: version, status: status, changeTime: now, confirmationTime: now))
+        published = Mutex((version, false))
     }
 
     /// Whether clients must present a certificate. This does not change.
     package var requiresClientCertificate: Bool { !files.authorities.isEmpty || files.requiresClientCertificate }
+
+    /// Returns the certificates that were read last, without waiting. Another thread reads changed files for the next
+    /// call.
+    package func recent() -> Version {
+        published.withLock { published in
+            if !published.isRefreshing {
+                let error = createThread(name: "certificates") { [self] in
+                    _ = current()
+                    self.published.withLock { $0.isRefreshing = false }
+                }
+                published.isRefreshing = error == 0
+            }
+            return published.version
+        }
+    }
 
     /// Returns the current certificates, after reading the files again if they have changed.
     ///
@@ -99,6 +117,7 @@ package final class CertificateStore: Sendable {
             let failures = certificates.reload(files, includesRevocations: readsAll || wasUnreadable)
             if certificates != state.version.certificates {
                 state.version = Version(number: state.version.number + 1, certificates: certificates)
+                published.withLock { [version = state.version] in $0.version = version }
             }
             state.retryTime = failures.isEmpty ? .max : clock.monotonicNanoseconds() + Self.retryNanoseconds
             let previous = exchange(&state.failures, with: failures)

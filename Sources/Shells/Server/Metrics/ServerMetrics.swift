@@ -29,7 +29,7 @@ struct ServerMetrics {
     let methodLabels: [GRPCMethodLabels]
 
     /// Reads the current values of all metrics that belong to the loop. The returned closure adds the metrics of the
-    /// process. It runs on another thread, because counting many open files and reading certificates takes time.
+    /// process. It runs on another thread, because counting many open files takes time.
     func scrape(_ http: MonitoringCounts) -> @Sendable () -> [MetricFamily] {
         let families =
             memberFamilies + promotionFamilies + proposalFamilies + applyFamilies + keyFamilies + compactionFamilies
