@@ -140,9 +140,14 @@ import Testing
         (grant.name, grant.perm) = (Bytes(text: "reader"), permission)
         try auth.grantPermission(grant)
         try auth.enable()
-        for number in 0..<5000 { member.node.applier.leases.attach(key: Bytes(text: "k\(number)"), to: LeaseID(1)) }
-        let before = allocated_byte_count()
-        try member.node.check(.leaseKeepAlive(LeaseID(1)), .user(Bytes(text: "alice")))
-        #expect(allocated_byte_count() - before < 5000)
+        func allocatedByteCount(afterAttaching numbers: Range<Int>) throws -> UInt64 {
+            for number in numbers { member.node.applier.leases.attach(key: Bytes(text: "k\(number)"), to: LeaseID(1)) }
+            let before = allocated_byte_count()
+            try member.node.check(.leaseKeepAlive(LeaseID(1)), .user(Bytes(text: "alice")))
+            return allocated_byte_count() - before
+        }
+        // The first check in a process can also grow the runtime's tables of types.
+        _ = try allocatedByteCount(afterAttaching: 0..<10)
+        #expect(try allocatedByteCount(afterAttaching: 10..<5000) < 5000)
     }
 }
