@@ -13,7 +13,7 @@ import pytest
 from support.attacks import ATTACKS, FRAME_SIZE, START
 from support.capacity import FEW_DESCRIPTORS, WITH_FEW_DESCRIPTORS, WITH_LITTLE_MEMORY, PlainServer, failure, idle_connections
 from support.checks import check, note
-from support.http2 import ACK, DATA, END_HEADERS, HEADERS, PREFACE, REQUEST, SETTINGS, frame, headers, message
+from support.http2 import ACK, DATA, END_HEADERS, END_STREAM, HEADERS, PREFACE, REQUEST, SETTINGS, frame, headers, message
 from support.http2_client import HTTP2Client
 from support.servers import SERVER, Server, wait_until
 from support.under_attack import CASES, Files, create_files, under_attack
@@ -114,3 +114,19 @@ def test_floods_of_two_ports(flooded: str, other: str, path: str) -> None:
             idle_connections(server, server.ports[flooded], FEW_DESCRIPTORS // 2, b""):
         problem = failure(server.ports[other], path, source="127.0.0.2")
         check(f"the {other} port serves {path} beside floods of the client and {flooded} ports", not problem, problem)
+
+
+def test_the_last_bytes_of_many_messages() -> None:
+    block, count = headers({**REQUEST, "grpc-encoding": "gzip"}), 60
+    body = message(gzip.compress(b"\x78\x00" * 300_000), flag=1)  # unknown fields
+    with Server() as server, HTTP2Client(server.endpoint, source="127.0.0.2") as hostile, HTTP2Client(server.endpoint) as client:
+        streams = [hostile.open(block, body[:-1]) for _ in range(count)]
+        assert hostile.ping() and client.ping()
+        start = server.cpu_seconds()
+        hostile.send(b"".join(frame(DATA, END_STREAM, stream.number, body[-1:]) for stream in streams))
+        hostile.finish(streams[0])
+        client.call("KV/Put", key=b"k")
+        seconds = server.cpu_seconds() - start
+        assert hostile.wait(lambda: streams[-1].is_closed, 120), hostile
+        share = seconds / (server.cpu_seconds() - start)
+        check("a put ends before half of the work for these messages", share < 0.5, share)

@@ -191,6 +191,18 @@ import Testing
         #expect(harness.receive(resets) == .init(byteCount: 26, next: .batch))
     }
 
+    @Test(arguments: [(UInt8(0), 1, 64), (0, 1500, 44), (1, 1, 1)])
+    func batchCountsTheEndsOfEarlierMessages(format: UInt8, length: Int, count: Int) {
+        let harness = Harness()
+        let streams = stride(from: UInt32(1), to: 140, by: 2)
+        for id in streams { harness.send(.headers(id, call([("grpc-encoding", "gzip")]))) }
+        harness.forward(from: .grpc, .windowUpdate(0, 1 << 20))
+        let start = [format] + Bytes(bigEndian: UInt64(length)).suffix(4) + Bytes(repeating: 1, count: length - 1)
+        for id in streams { harness.send(.data(id, start)) }
+        let ends = streams.map { Frame.data($0, [1]).bytes }
+        #expect(harness.receive(Bytes(ends.joined())) == .init(byteCount: count * ends[0].count, next: .batch))
+    }
+
     @Test func batchEndsAfterACompressedMessageOrManyBytes() {
         let harness = Harness()
         harness.send(.headers(1, call([("grpc-encoding", "gzip")])))

@@ -25,7 +25,7 @@ extension HTTP2Filter {
     /// Processes one batch of the complete frames at the start of `bytes`. A violation of the protocol closes the
     /// connection.
     package func receive(_ bytes: Span<UInt8>, now: UInt64) -> Progress {
-        batch = (context.settings.batchStreamCount, HTTP2.defaultWindowByteCount)
+        batch = (context.settings.batchStreamCount, context.settings.batchStreamCount, HTTP2.defaultWindowByteCount)
         var progress = Progress(byteCount: 0, next: .input)
         do {
             try receiveFrames(bytes, now: now, &progress)

@@ -217,8 +217,15 @@ extension HTTP2Filter {
                 stream.byteCount += Self.frameReferenceByteCount
                 streamByteCount += Self.frameReferenceByteCount
             }
+            // The work for a message begins at its end, and a client can send the ends of thousands together.
+            batch.byteCount -= findings.completedByteCount
+            if findings.endsMessage || findings.hasRejectedMessage || endsStream,
+                !exchange(&stream.hasRequest, with: true)
+            {
+                batch.requestCount -= 1
+            }
             // Decompressing one message can take milliseconds.
-            if findings.hasCompressedMessage { batch.byteCount = 0 }
+            if findings.endsCompressedMessage || batch.requestCount <= 0 { batch.byteCount = 0 }
             if findings.hasRejectedMessage { stream.isInputClosed = true }
         } else {
             context.httpInput.append(content)

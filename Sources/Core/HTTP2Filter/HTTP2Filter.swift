@@ -40,6 +40,8 @@ package final class HTTP2Filter {
         var byteCount: Int
         /// Whether the stream counts in `FilterContext.silentCallCount`.
         var isSilent = false
+        /// Whether the first message of a call is complete, or cannot follow any more.
+        var hasRequest = false
         /// Whether the client has ended the stream, and whether the backend receives no further data.
         var isEndedByClient: Bool
         var isInputClosed: Bool
@@ -109,8 +111,9 @@ package final class HTTP2Filter {
     /// Number of received bytes that the filter has not returned to the client's window.
     var unreturnedByteCount = 0
     var hasSentHeaders = false
-    /// The rest of the current batch of input: streams that may be opened or reset, and bytes for the backends.
-    var batch = (streamCount: 0, byteCount: 0)
+    /// The rest of the current batch of input: streams that may be opened or reset, calls whose first message may end,
+    /// and bytes for the backends.
+    var batch = (streamCount: 0, requestCount: 0, byteCount: 0)
 
     /// Creates the filter of a new connection, and writes the server's first frames.
     package init(_ context: FilterContext, servesHTTP: Bool, now: UInt64) {

@@ -7,9 +7,11 @@ package import Primitives
 package struct MessageFraming {
     /// The part of a DATA frame that concerns the filter.
     struct Findings {
-        var hasCompressedMessage = false
+        var endsCompressedMessage = false
         var hasRejectedMessage = false
         var endsMessage = false
+        /// Length in bytes of a message that began in an earlier frame and ends in this one; 0 if there is none.
+        var completedByteCount = 0
     }
 
     private static var prefixByteCount: Int { 5 }
@@ -22,6 +24,9 @@ package struct MessageFraming {
     private var prefixCount: UInt8 = 0
     /// Number of bytes up to the next prefix.
     private var remainingByteCount: UInt32 = 0
+    /// The length in bytes and the format of the current message.
+    private var messageByteCount: UInt32 = 0
+    private var isCompressed = false
 
     /// Number of complete prefixes, up to 2.
     private var messageCount: UInt8 = 0
@@ -43,8 +48,12 @@ package struct MessageFraming {
             if remainingByteCount > 0 {
                 let count = min(Int(remainingByteCount), bytes.count - position)
                 remainingByteCount -= UInt32(count)
+                if remainingByteCount == 0 {
+                    findings.endsMessage = true
+                    if isCompressed { findings.endsCompressedMessage = true }
+                    if position == 0 { findings.completedByteCount = Int(messageByteCount) }
+                }
                 position += count
-                if remainingByteCount == 0 { findings.endsMessage = true }
                 continue
             }
             let (prefixStart, earlierCount) = (position, prefixCount)
@@ -72,7 +81,7 @@ package struct MessageFraming {
             (prefix, prefixCount, remainingByteCount) = (0, 0, length)
             messageCount = min(2, messageCount + 1)
             if length == 0 { findings.endsMessage = true }
-            if format != 0 { findings.hasCompressedMessage = true }
+            (messageByteCount, isCompressed) = (length, format != 0)
         }
         output.append(bytes.extracting(start..<position))
         return findings
