@@ -6,6 +6,7 @@ import gzip
 import os
 import socket
 import threading
+import zlib
 from typing import Iterator
 
 import pytest
@@ -130,3 +131,22 @@ def test_the_last_bytes_of_many_messages() -> None:
         assert hostile.wait(lambda: streams[-1].is_closed, 120), hostile
         share = seconds / (server.cpu_seconds() - start)
         check("a put ends before half of the work for these messages", share < 0.5, share)
+
+
+def test_members_and_blocks_of_gzip() -> None:
+    """etcd 3.6.14 has the same results, except that it accepts any number of blocks."""
+    def with_empty_blocks(data: bytes, count: int) -> bytes:
+        packed = gzip.compress(data)
+        return packed[:10] + b"\x00\x00\x00\xff\xff" * count + packed[10:]
+
+    key, value, packer = b"\x0a\x01k", os.urandom(1 << 20), zlib.compressobj(wbits=31, memLevel=1)
+    put = key + b"\x12\x80\x80\x40" + value
+    cases = {"two members": (gzip.compress(key) + gzip.compress(put[3:]), value), "zlib's shortest blocks": (packer.compress(put) + packer.flush(), value),
+             "500 empty blocks": (with_empty_blocks(put, 500), value), "100,000 empty blocks": (with_empty_blocks(put, 100_000), b"old"),
+             "other data after a member": (gzip.compress(put) + bytes(20), b"old")}
+    block = headers({**REQUEST, ":path": "/etcdserverpb.KV/Put", "grpc-encoding": "gzip"})
+    with Server() as server, server.client() as client, HTTP2Client(server.endpoint) as raw:
+        for name, (packed, expected) in cases.items():
+            client.call("KV/Put", key=b"k", value=b"old")
+            raw.finish(raw.open(block, message(packed, flag=1), ends=True))
+            check(f"{name}: the put is {'rejected' if expected == b'old' else 'complete'}", client.call("KV/Range", key=b"k")["kvs"][0].get("value") == expected)

@@ -181,8 +181,8 @@ struct ReceivedMessage: ~Copyable {
         return .delivered
     }
 
-    /// Length of the decompressed data modulo 2^32, as the last four bytes state it (RFC 1952, 2.3.1); 0 if it is not
-    /// gzip data.
+    /// Length of the last member's decompressed data modulo 2^32, as the last four bytes state it (RFC 1952, 2.3.1); 0
+    /// if it is not gzip data.
     private static func gzipLength(_ packed: UnsafeRawBufferPointer) -> Int {
         guard packed.count >= gzipOverheadByteCount, unsafe packed.starts(with: gzipMagic) else { return 0 }
         let offset = packed.count - MemoryLayout<UInt32>.size

@@ -59,8 +59,8 @@ void martlet_complete_transfer(void *done, bool succeeded);
 /// server's CPU for unary calls.
 void martlet_skip_lock_order_checks(void);
 
-/// Decompresses gzip (`is_gzip`) or zlib data into at most `capacity` bytes. Returns the length, -1 if the data is invalid or
-/// truncated, or -2 if it exceeds `capacity`.
+/// Decompresses gzip (`is_gzip`) or zlib data into at most `capacity` bytes. Returns the length, -1 if the data is invalid,
+/// truncated or consists of tiny blocks, or -2 if it exceeds `capacity`.
 ptrdiff_t martlet_inflate(const uint8_t *input, size_t input_length, int is_gzip, uint8_t *output, size_t capacity);
 
 /// Returns the maximum length of the output of `martlet_gzip`.
