@@ -106,6 +106,18 @@ def test_a_short_range_stream_does_not_fail_because_of_the_budget():
             assert b"value" in next(stream)
 
 
+def test_unread_range_streams_with_short_chunks():
+    """Each of 20,000 streams has two chunks just below the length from which on the budget counts them."""
+    with filled(MB, WITH_LITTLE_MEMORY) as (server, client, _), contextlib.ExitStack() as stack:
+        for number in range(20):
+            client.call("KV/Put", key=b"a%d" % number, value=bytes(1590))
+        closed_window = PREFACE + frame(SETTINGS, 0, 0, b"\x00\x04\x00\x00\x00\x00")
+        for _ in range(200):
+            stack.enter_context(unread(server, "/etcdserverpb.KV/RangeStream", "etcdserverpb.RangeRequest", {"key": b"a", "range_end": b"b"}, 100, "127.0.0.2", closed_window))
+        wait_until_idle(server)
+        assert server.memory("VmHWM") < 450 * MB, server.memory("VmHWM") // MB
+
+
 def test_range_streams_that_wait_for_their_next_slice():
     """A job reads nine further records for each of 13,000 streams."""
     with filled(MB, WITH_LITTLE_MEMORY) as (server, client, _), contextlib.ExitStack() as stack:

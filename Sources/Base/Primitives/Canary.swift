@@ -206,6 +206,10 @@
     case responsesExceedBudget
     /// Streams build messages although the budget is used up.
     case streamsExceedBudget
+    /// A range stream reads its next chunk while the transport holds a short one, and the budget counts neither.
+    case shortChunksReadAhead
+    /// The records that a job has read for a range stream are not charged until its next slice.
+    case chunksOfJobsUncharged
     /// The unary responses of one client can use the whole budget.
     case responsesIgnoreShares
     /// The streams of one client can use the whole budget.

@@ -4,9 +4,27 @@ internal import MVCC
 internal import Primitives
 
 /// Range reads whose responses are streamed in chunks (etcd v3.7 `server/etcdserver/v3_server.go`, `RangeStream`). All
-/// chunks are read at the revision of the first. The shell takes chunks as it takes watch messages; one chunk is
-/// prepared ahead. A stream waits for its next slice or job without a view, and clients take turns.
+/// chunks are read at the revision of the first. The shell takes chunks as it takes watch messages. A stream waits
+/// for its next slice or job without a view, and clients take turns.
+///
+/// ```
+///              chunk complete         long chunk taken
+///    reading ─────────────────> ready ────────────────> reading
+///       ^                         │ short chunk taken
+///       └───────── sending <──────┘
+///    next chunk requested
+/// ```
+/// The budget does not count short chunks, so a stream has at most one of them. Behind a long chunk, it reads ahead.
 package final class RangeStreams: Component {
+    private enum Phase {
+        /// The stream waits for a slice or a job, or has a job.
+        case reading
+        /// The next chunk is complete.
+        case ready
+        /// The transport may still hold a short chunk.
+        case sending
+    }
+
     /// A stream whose read revision is known.
     private final class Stream {
         var cursor: RangeCursor
@@ -16,8 +34,7 @@ package final class RangeStreams: Component {
         private var chunkRecordCount = RangeStreams.firstChunkRecordCount
         /// Number of records in the chunks already sent.
         private var sentRecordCount: Int64 = 0
-        /// Whether the next chunk is complete and can be sent.
-        var isChunkReady = false
+        var phase = Phase.reading
         /// The request with its sort target, if it has one other than the key. Used only if the first chunk holds all
         /// records: etcd 3.7.1 sorts every chunk on its own, and loses keys if there are several.
         private var sortedRequest: RangeRequest?
@@ -56,7 +73,6 @@ package final class RangeStreams: Component {
                 chunkRecordCount = max(1, chunkRecordCount / 2)
             }
             sentRecordCount = cursor.recordCount
-            isChunkReady = false
             sortedRequest = nil
             return body
         }
@@ -91,6 +107,11 @@ package final class RangeStreams: Component {
     /// Number of open streams.
     package var openCount: Int { waiting.count + streams.count }
 
+    /// Returns the memory in bytes of a stream's next chunk that the budget does not count.
+    package func unchargedByteCount(of token: RequestToken) -> Int {
+        max(0, (streams[token]?.cursor.memoryByteCount ?? 0) - state.responses.heldByteCount(of: token))
+    }
+
     /// Starts a range that `RequestChecks.checkStream` accepts. `streamReady` or an error follows.
     package func open(_ request: RangeRequest, from sender: Sender = .anonymous, _ token: RequestToken) {
         waiting.insert(token)
@@ -115,15 +136,24 @@ package final class RangeStreams: Component {
         if streams.removeValue(forKey: token) != nil { state.responses.hold(byteCount: 0, on: token) }
     }
 
-    /// Returns the next chunk of a stream: encoded fields of a `RangeResponse`. Returns nil if no chunk is complete.
-    /// The stream ends with its last chunk, which is the only one with a header.
+    /// Returns the next chunk for a stream whose transport has sent the previous one: encoded fields of a
+    /// `RangeResponse`. Returns nil if no chunk is complete; `streamReady` or an error then follows. The stream ends
+    /// with its last chunk, which is the only one with a header.
     package func nextChunk(_ token: RequestToken) -> (chunk: EncodedResponse, isLast: Bool)? {
-        guard let stream = streams[token], stream.isChunkReady else { return nil }
+        guard let stream = streams[token] else { return nil }
+        if stream.phase == .sending { activate(stream, token) }
+        guard stream.phase == .ready else { return nil }
         let isLast = stream.cursor.isDone
         // The caller charges the chunk again when it sends it.
         state.responses.hold(byteCount: 0, on: token)
         let body = stream.takeChunk(maxRequestByteCount: state.settings.maxRequestByteCount)
-        if isLast { close(token) } else { activate(stream, token) }
+        if isLast {
+            close(token)
+        } else if state.responses.isLarge(byteCount: body.count, token) || Canary.shortChunksReadAhead.isChosen {
+            activate(stream, token)
+        } else {
+            stream.phase = .sending
+        }
         var chunk = EncodedResponse(revision: stream.cursor.headerRevision, body: body)
         chunk.hasHeader = isLast
         return (chunk, isLast)
@@ -150,7 +180,10 @@ package final class RangeStreams: Component {
         }
     }
 
-    private func activate(_ stream: Stream, _ token: RequestToken) { active.add(token, token, client: stream.client) }
+    private func activate(_ stream: Stream, _ token: RequestToken) {
+        stream.phase = .reading
+        active.add(token, token, client: stream.client)
+    }
 
     /// Length in bytes above which a chunk ends early, because long records have followed many short ones.
     private var maxChunkByteCount: Int { state.settings.responses.maxByteCount / 16 }
@@ -186,12 +219,12 @@ package final class RangeStreams: Component {
             activate(stream, token)
             return
         }
-        stream.isChunkReady = isDone || stream.isChunkFull(maxByteCount: maxChunkByteCount)
-        if stream.isChunkReady, !state.responses.isLarge(byteCount: stream.cursor.memoryByteCount, token) {
+        let isComplete = isDone || stream.isChunkFull(maxByteCount: maxChunkByteCount)
+        if isComplete, !state.responses.isLarge(byteCount: stream.cursor.memoryByteCount, token) {
             return announceChunk(stream, token)
         }
         try reserve(stream, token)
-        if stream.isChunkReady { return announceChunk(stream, token) }
+        if isComplete { return announceChunk(stream, token) }
         waitingForJob.add(token, token, client: stream.client)
     }
 
@@ -214,6 +247,7 @@ package final class RangeStreams: Component {
     }
 
     private func announceChunk(_ stream: Stream, _ token: RequestToken) {
+        stream.phase = .ready
         state.responses.free(token)
         state.responses.hold(byteCount: stream.cursor.memoryByteCount, on: token)
         state.emit(.streamReady(token))
@@ -228,8 +262,8 @@ package final class RangeStreams: Component {
         stream.cursor = job.range.cursor.take()
         activate(stream, job.token)
         // The next slice can wait behind thousands of other streams.
-        guard state.responses.isLarge(byteCount: stream.cursor.memoryByteCount, job.token) else { return }
-        proceed(job.token, with: reserve)
+        let isLarge = state.responses.isLarge(byteCount: stream.cursor.memoryByteCount, job.token)
+        if isLarge, !Canary.chunksOfJobsUncharged.isChosen { proceed(job.token, with: reserve) }
     }
 
     private func fail(_ token: RequestToken, _ error: MVCCError) {

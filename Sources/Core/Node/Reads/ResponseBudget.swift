@@ -336,6 +336,11 @@ package final class ResponseBudget: Component {
         if isLarge(byteCount: byteCount, stream) { holds[stream] = chargeMessage(byteCount: byteCount, on: stream) }
     }
 
+    /// Returns the memory in bytes that a stream has reserved or holds for its next messages.
+    func heldByteCount(of stream: RequestToken) -> Int {
+        (reservations[stream]?.byteCount ?? 0) + (holds[stream].flatMap { charges[$0]?.byteCount } ?? 0)
+    }
+
     func cancel(_ token: RequestToken) {
         hold(byteCount: 0, on: token)
         shares.removeWaiting(token)

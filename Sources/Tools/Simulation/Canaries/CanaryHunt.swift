@@ -121,6 +121,7 @@ package struct CanaryHunt: Sendable {
             case .admissionKeepsCharges, .fullQueueRejectsAll, .spaceNeverCompacted, .spaceNeverDisarmed,
                 .responsesExceedBudget, .streamsExceedBudget, .unreadResponsesStay, .deletionsExceedLimit:
                 Self(.overload, 10)
+            case .shortChunksReadAhead, .chunksOfJobsUncharged: Self(.overload, 5, "front-ends=1,rounds=100")
             case .proposalsExceedLimit: Self(.overload, 3, "proposal-bytes=20000,capacity-bytes=400000,rounds=100")
             case .waitingLocksExceedLimit, .alarmKeepsAllRequests: Self(.overload, 5, Self.manyLocks)
             case .rangesIgnoreTurns, .waitingRangesKeepViews: Self(.overload, 5, Self.manyLists)

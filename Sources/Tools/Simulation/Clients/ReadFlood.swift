@@ -124,7 +124,11 @@ struct ReadFlood {
             range.minModRevision = Int64(entropy.below(2))
             txn.success = [operation(.put(put))] + txn.success.map { _ in operation(.range(range)) }
             start(.txn, txn, .greedyWrite, member)
-        case 4: streams.append(start(.rangeStream, list, .greedyRead, member))
+        case 4:
+            var streamed = list
+            // Without values, the chunks are too short for the budget.
+            streamed.keysOnly = lastNumber % 3 == 0
+            streams.append(start(.rangeStream, streamed, .greedyRead, member))
         case 5:
             var create = WatchCreateRequest()
             // The key of the greedy client's large puts.

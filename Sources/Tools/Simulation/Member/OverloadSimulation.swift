@@ -103,7 +103,7 @@ struct OverloadSimulation {
             if member.savesSnapshotNext { member.run(.log) }
             for actor in member.runnableActors where actor != .clients { member.run(actor) }
             for _ in 0..<100 where member.isRunnable(.reader) {
-                member.run(.reader)
+                try member.runReader()
                 try checkViews()
             }
             for _ in 0..<entropy.below(100) where member.isRunnable(.store) { member.run(.store) }

@@ -50,7 +50,22 @@ extension SimulatedMember {
     /// Checks the large messages and the events that the clients have not read.
     func checkUnreadMessages() throws(SimulationFailure) {
         try transport.unread.check(maxByteCount: settings.responses.maxByteCount)
+        try checkRangeStreams()
         guard node.watches.isWithinLimits else { throw SimulationFailure("events from history exceed their limit") }
+    }
+
+    /// Checks that each range stream has at most one chunk outside the budget, and that this chunk is short.
+    func checkRangeStreams() throws(SimulationFailure) {
+        // Front ends have their own IDs for calls.
+        guard frontEnds == nil else { return }
+        for (call, unreadByteCount) in transport.rangeStreams {
+            let token = RequestToken(call)
+            let byteCount = node.rangeStreams.unchargedByteCount(of: token)
+            let hasShortChunk = unreadByteCount.map { !node.responses.isLarge(byteCount: $0, token) } ?? false
+            if hasShortChunk ? byteCount > 0 : node.responses.isLarge(byteCount: byteCount, token) {
+                throw SimulationFailure("the next chunk of a range stream has \(byteCount) bytes outside the budget")
+            }
+        }
     }
 
     /// Lets the clients read all large messages. Returns false if there were none.

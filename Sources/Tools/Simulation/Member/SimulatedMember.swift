@@ -28,7 +28,7 @@ final class SimulatedMember {
     var admission: Admission { replica.services.admission }
     let transport: SimulatedTransport
     /// Nil if the transport calls the services directly.
-    private let frontEnds: SimulatedFrontEnds?
+    let frontEnds: SimulatedFrontEnds?
     private let writer: WALWriter
     /// Jobs of the log. A completion is not reported to the core if a canary has already reported it.
     private var logJobs: [(job: LogJob, isReported: Bool)] = []
@@ -160,6 +160,13 @@ final class SimulatedMember {
         }
         takeEffects()
         return written
+    }
+
+    /// Runs the reader. Checks the range streams before their next slices, which can wait behind many others.
+    func runReader() throws(SimulationFailure) {
+        complete(reads.removeFirst().run())
+        try checkRangeStreams()
+        takeEffects()
     }
 
     private func runLog() -> LogBatch? {

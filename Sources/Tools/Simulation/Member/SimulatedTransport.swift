@@ -314,6 +314,11 @@ final class SimulatedTransport: CallTransport {
             .filter { self[$0] != nil }
     }
 
+    /// The open range streams, with the length in bytes of the chunk that their client has not read.
+    var rangeStreams: [(call: CallID, unreadByteCount: Int?)] {
+        openCalls.filter { self[$0]?.method == .rangeStream }.map { ($0, self[$0]?.message?.body.count) }
+    }
+
     func method(of id: CallID) -> MethodIndex? { self[id].map { MethodIndex($0.method.rawValue) } }
     func peer(_ id: CallID) -> String? { self[id].map { "ipv4:127.0.0.1:\($0.number.rawValue % 65_536)" } }
 
