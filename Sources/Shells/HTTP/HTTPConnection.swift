@@ -234,7 +234,7 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         waitStart = .now()
         if let rejection = head.rejection { return reject(rejection) }
         let byteCount = head.excessByteCount
-        guard table.reserveBuffer(byteCount: byteCount, for: id) else { return reject(.tooManyRequests) }
+        guard memory.reserve(byteCount: byteCount) else { return reject(.tooManyRequests) }
         headByteCount = byteCount
         guard let (received, action) = port.decide(head, isSecure: context.origin?.isSecure == true, self) else {
             return reject(.invalidRequest(400))
@@ -271,15 +271,15 @@ package final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandle
         request?.bodyByteCount += chunk.readableBytes
         if case .receive(let receiver) = action { receiver.receive(chunk) }
         if action.bufferedByteCount == nil { return }
-        guard table.reserveBuffer(byteCount: chunk.readableBytes, for: id) else { return reject(.tooManyRequests) }
+        guard memory.reserve(byteCount: chunk.readableBytes) else { return reject(.tooManyRequests) }
         request?.content.body += chunk.readableBytesView
     }
 
-    private func releaseHead() { table.releaseBuffer(byteCount: exchange(&headByteCount, with: 0), of: id) }
+    private func releaseHead() { memory.release(byteCount: exchange(&headByteCount, with: 0)) }
 
     private func releaseBody() {
         guard case .reading(let action) = state, action.bufferedByteCount != nil, let request else { return }
-        table.releaseBuffer(byteCount: request.content.body.count, of: id)
+        memory.release(byteCount: request.content.body.count)
     }
 
     private func perform(_ action: HTTPAction, _ trailers: HTTPHeaders?, _ context: ChannelHandlerContext) {
