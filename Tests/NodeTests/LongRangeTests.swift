@@ -228,6 +228,22 @@ import Testing
         #expect(member.node.rangeStreams.openCount == 0 && !member.hasResponse(token))
     }
 
+    @Test(arguments: [false, true]) func aRangeStreamReadsAheadOnlyBehindACountedChunk(isCounted: Bool) throws {
+        let member = try member { $0.responses.minByteCount = isCounted ? 100 : 16_384 }
+        var request = RangeRequest()
+        (request.key, request.rangeEnd) = ([0], [0])
+        let (streams, token) = (member.node.rangeStreams, member.token())
+        func nextRecordCount() throws -> Int? {
+            member.pump()
+            member.settle()
+            return try streams.nextChunk(token).map { try RangeResponse(decoding: $0.chunk.body).kvs.count }
+        }
+        streams.open(request, token)
+        #expect(try nextRecordCount() == 10)
+        if !isCounted { #expect(try nextRecordCount() == nil) }
+        #expect(try nextRecordCount() == 20)
+    }
+
     /// The filter leaves almost no memory to charge.
     @Test func onlyAFewRangesKeepTheirViewsAfterTheirFirstJob() throws {
         let member = try member()
