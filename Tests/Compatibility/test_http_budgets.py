@@ -209,15 +209,16 @@ def test_expensive_turns_leave_time_for_a_proxy() -> None:
         check("500 requests end before half of the work for another address's pings", statuses == {200} and share < 0.5, share)
 
 
-def test_bodies_on_the_peer_port() -> None:
+@pytest.mark.parametrize("path, length, prefix", [("/raft", 11 << 20, b""), ("/raft/snapshot", 1 << 30, (11 << 20).to_bytes(8, "big"))], ids=["message", "snapshot"])
+def test_bodies_on_the_peer_port(path: str, length: int, prefix: bytes) -> None:
     with PlainServer(WITH_LITTLE_MEMORY) as server, contextlib.ExitStack() as stack:
         with server.client() as client:
             cluster = client.call("Maintenance/Status")["header"]["cluster_id"]
         versions = "X-Server-Version: 3.6.0\r\nX-Min-Cluster-Version: 3.0.0"
-        head = f"POST /raft HTTP/1.1\r\nHost: a\r\n{versions}\r\nX-Etcd-Cluster-ID: {cluster:x}\r\nContent-Length: {11 << 20}\r\n\r\n".encode()
+        head = f"POST {path} HTTP/1.1\r\nHost: a\r\n{versions}\r\nX-Etcd-Cluster-ID: {cluster:x}\r\nContent-Length: {length}\r\n\r\n".encode()
         for _ in range(40):
             with contextlib.suppress(OSError):
-                stack.enter_context(socket.create_connection(server.ports["peer"].split(":"), PATIENCE)).sendall(head + bytes(10 << 20))
+                stack.enter_context(socket.create_connection(server.ports["peer"].split(":"), PATIENCE)).sendall(head + prefix + bytes(10 << 20))
         problem, megabytes = failure(server.ports["peer"], "/version"), server.memory("VmHWM") >> 20
         check("400 MB of incomplete messages need at most 200 MB of 512", not problem and megabytes <= 200, f"{megabytes} MB {problem}")
 

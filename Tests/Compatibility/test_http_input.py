@@ -3,7 +3,6 @@ import contextlib
 import os
 import signal
 import socket
-import struct
 
 import pytest
 
@@ -107,20 +106,6 @@ def test_peer_connections_with_little_memory() -> None:
     with PlainServer(WITH_LITTLE_MEMORY) as server, idle_connections(server, server.ports["peer"], 2400, OPENINGS["HTTP"]):
         is_limited = wait_until(lambda: 2048 <= len(os.listdir(f"/proc/{server.process.pid}/fd")) <= 2150, PATIENCE)
         check("512 MiB permit 2,048 of 2,400 idle connections", is_limited, len(os.listdir(f"/proc/{server.process.pid}/fd")))
-
-
-def test_incomplete_snapshot_messages() -> None:
-    with PlainServer(WITH_LITTLE_MEMORY) as server, contextlib.ExitStack() as stack:
-        with server.client() as client:
-            cluster = client.call("Maintenance/Status")["header"]["cluster_id"]
-        versions = "X-Server-Version: 3.6.0\r\nX-Min-Cluster-Version: 3.0.0"
-        head = f"POST /raft/snapshot HTTP/1.1\r\nHost: a\r\n{versions}\r\nX-Etcd-Cluster-ID: {cluster:x}\r\nContent-Length: {1 << 30}\r\n\r\n".encode()
-        for _ in range(40):
-            with contextlib.suppress(OSError):
-                connection = stack.enter_context(socket.create_connection(server.ports["peer"].split(":"), PATIENCE))
-                connection.sendall(head + struct.pack(">Q", 11 << 20) + bytes(10 << 20))
-        problem, megabytes = failure(server.ports["peer"], "/version"), server.memory("VmHWM") >> 20
-        check("400 MB of incomplete messages need at most 200 MB", not problem and megabytes <= 200, f"{megabytes} MB {problem}")
 
 
 def test_pipelined_chunks_on_the_peer_port() -> None:
