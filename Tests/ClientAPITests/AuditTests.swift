@@ -72,7 +72,7 @@ import Testing
 
     /// The user is unknown until the member applies the entry that creates the token. A large request is not decoded
     /// before that.
-    @Test(arguments: [1, EtcdServices.maxUncheckedByteCount])
+    @Test(arguments: [1, CallLimits.maxUncheckedByteCount])
     func aRequestThatArrivesBeforeItsTokenIsRecordedWithItsKeysAndUser(valueByteCount: Int) throws {
         try TestMember.with(services: records.settings) { member in
             try member.enableAuthentication()

@@ -150,3 +150,25 @@ def test_members_and_blocks_of_gzip() -> None:
             client.call("KV/Put", key=b"k", value=b"old")
             raw.finish(raw.open(block, message(packed, flag=1), ends=True))
             check(f"{name}: the put is {'rejected' if expected == b'old' else 'complete'}", client.call("KV/Range", key=b"k")["kvs"][0].get("value") == expected)
+
+
+def test_large_messages_of_strangers_are_not_read() -> None:
+    """Each of the 15 million fields costs time, and so does their decompression."""
+    fields = b"\x0a\x00" * 15_000_000
+    packed = gzip.compress(fields)
+    with Server(flags=["--max-request-bytes", str(32 << 20)]) as server, server.client() as client, HTTP2Client(server.endpoint) as raw:
+        def cpu_seconds(path: str, body: bytes, flag: int, count: int) -> float:
+            start = server.cpu_seconds()
+            for _ in range(count):
+                raw.finish(raw.open(headers({**REQUEST, ":path": path, "grpc-encoding": "gzip"}), message(body, flag=flag), ends=True))
+            return server.cpu_seconds() - start
+
+        client.call("Auth/UserAdd", name="root", password="secret")
+        client.call("Auth/UserGrantRole", user="root", role="root")
+        client.call("Auth/AuthEnable")
+        one_field = b"\x0a\xfb\x86\xa7\x0e" + bytes(len(fields) - 5)
+        for path in ("/etcdserverpb.KV/Txn", "/grpc.health.v1.Health/Check", "/etcdserverpb.Watch/Watch"):
+            receiving = cpu_seconds(path, one_field, 0, 4)
+            plain, compressed = cpu_seconds(path, fields, 0, 4), cpu_seconds(path, packed, 1, 16)
+            check(f"{path}: tiny fields cost about as much as one long field", plain < 3 * receiving, (plain, receiving))
+            check(f"{path}: 16 compressed messages cost less than 4 plain ones", compressed < receiving, (compressed, receiving))

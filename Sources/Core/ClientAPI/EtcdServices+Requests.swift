@@ -3,18 +3,27 @@ internal import Auth
 internal import EtcdMessages
 internal import MVCC
 internal import Node
-internal import Primitives
+package import Primitives
 internal import Raft
 internal import Store
 
 /// The unary methods. Each decodes and validates its request, and passes it to the node or to the lock manager, whose
 /// responses arrive in `respond(to:_:)`.
 extension EtcdServices {
-    /// Maximum size in bytes of a message that is decoded without a user. A megabyte of tiny fields takes 25 ms of
-    /// the loop's time, and gzip reduces it to a kilobyte.
-    static let maxUncheckedByteCount = 64 << 10
-    /// The same for a transaction or a new member, whose operations and URLs take a millisecond per kilobyte.
+    /// Replaces `CallLimits.maxUncheckedByteCount` for a transaction or a new member, whose operations and URLs take a
+    /// millisecond per kilobyte.
     static let maxUncheckedListByteCount = 1 << 10
+
+    package func rejectionOfLargeMessage(on call: CallID) -> EtcdError? {
+        do throws(EtcdError) {
+            try check(.largeMessage, RequestToken(call))
+            return nil
+        } catch {
+            return error
+        }
+    }
+
+    func isFromStranger(_ call: CallID) -> Bool { rejectionOfLargeMessage(on: call) != nil }
 
     func dispatch(_ method: EtcdMethod, _ message: RawSpan, _ token: RequestToken) throws(EtcdError) {
         if method.needsUser(forByteCount: message.byteCount) {
@@ -275,7 +284,7 @@ extension EtcdServices {
 extension EtcdMethod {
     /// Returns whether a message is decoded only for a user, if authentication is enabled.
     func needsUser(forByteCount byteCount: Int) -> Bool {
-        byteCount > (self == .txn ? EtcdServices.maxUncheckedListByteCount : EtcdServices.maxUncheckedByteCount)
+        byteCount > (self == .txn ? EtcdServices.maxUncheckedListByteCount : CallLimits.maxUncheckedByteCount)
     }
 }
 

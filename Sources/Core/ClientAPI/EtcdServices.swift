@@ -103,9 +103,11 @@ package final class EtcdServices: CallHandler {
         guard let method = EtcdMethod(rawValue: method.rawValue) else {
             unreachable("all methods are registered")
         }
-        guard isServed(method, message) else { return fail(call, .notSupportedForLearner) }
+        // A stranger's large message is rejected later, without being read.
+        let readable = message.byteCount > CallLimits.maxUncheckedByteCount && isFromStranger(call) ? .init() : message
+        guard isServed(method, readable) else { return fail(call, .notSupportedForLearner) }
         guard countClient(of: call, isStream: false) else { return }
-        journal.begin(call, method, message, now: transports[call].arrivalNanoseconds)
+        journal.begin(call, method, readable, now: transports[call].arrivalNanoseconds)
         guard beginRecord(of: call, method, message) else { return }
         guard node.hasLeader || admitWithoutLeader(call, byteCount: message.byteCount) else {
             return fail(call, .noLeader)
@@ -138,9 +140,7 @@ package final class EtcdServices: CallHandler {
     }
 
     private func countIfUnadmitted(_ call: CallID, _ method: EtcdMethod, _ message: RawSpan) throws(EtcdError) {
-        try unadmitted.add(
-            call, method, byteCount: message.byteCount,
-            isFromStranger: (try? node.check(.largeMessage, responder.sender(of: call))) == nil)
+        try unadmitted.add(call, method, byteCount: message.byteCount, isFromStranger: isFromStranger(call))
     }
 
     /// Returns true if a message must wait until this member knows the call's token. It is then executed later.
@@ -418,7 +418,7 @@ package final class EtcdServices: CallHandler {
     private func deliver(_ method: EtcdMethod, _ message: RawSpan, _ call: CallID, _ stream: any StreamService) {
         if let audit, !audit.acceptsRequests { return fail(call, AuditTrail.unavailable) }
         do throws(EtcdError) {
-            if message.byteCount > Self.maxUncheckedByteCount {
+            if message.byteCount > CallLimits.maxUncheckedByteCount {
                 try node.check(.largeMessage, responder.sender(of: call))
             }
             try stream.received(message, call)

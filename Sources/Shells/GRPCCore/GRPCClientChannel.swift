@@ -242,7 +242,8 @@ extension GRPCClientChannel {
         guard let buffer = unsafe slots[slot].storage.pointee.received else { return nil }
         unsafe slots[slot].storage.pointee.received = nil
         var bytes: Bytes?
-        _ = unsafe ReceivedMessage(buffer).withMessage(limit: .max) { bytes = Bytes(copying: $0) }
+        _ = unsafe ReceivedMessage(buffer).withMessage(
+            limit: .max, rejectionIfLarge: { nil }, body: { bytes = Bytes(copying: $0) })
         return bytes
     }
 

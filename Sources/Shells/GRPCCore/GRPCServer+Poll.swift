@@ -147,7 +147,9 @@ extension GRPCServer {
             if succeeded, unsafe slots[slot].storage.pointee.cancelled == 0 { handler.streamHalfClosed(call) }
             return
         }
-        let outcome = received.withMessage(limit: settings.http2.maxMessageByteCount) { message in
+        let outcome = received.withMessage(limit: settings.http2.maxMessageByteCount) {
+            handler.rejectionOfLargeMessage(on: call)
+        } body: { message in
             lockedCounts.withLock { $0.received(slots[slot].registration, byteCount: message.byteCount) }
             handler.streamMessage(call, message: message)
         }

@@ -65,7 +65,9 @@ extension GRPCServer {
             fail(call, EtcdError(.unknown, "EOF"))
             return
         }
-        let outcome = received.withMessage(limit: settings.http2.maxMessageByteCount) { message in
+        let outcome = received.withMessage(limit: settings.http2.maxMessageByteCount) {
+            isHandlers(slot: slot) ? handler.rejectionOfLargeMessage(on: call) : HealthService.unknownService
+        } body: { message in
             countStart(slot: slot, requestByteCount: message.byteCount)
             switch (method.target, method.kind) {
             case (.handler(let index), .unary): handler.unaryCall(call, method: index, message: message)
@@ -114,7 +116,7 @@ extension GRPCServer {
 struct ReceivedMessage: ~Copyable {
     enum Outcome {
         case delivered
-        /// The filter has replaced an invalid message.
+        /// The filter has replaced an invalid message, or the client may not send a large one.
         case rejected(EtcdError)
         /// The decompressed message exceeds the limit.
         case tooLongDecompressed
@@ -136,7 +138,9 @@ struct ReceivedMessage: ~Copyable {
 
     /// Calls `body` with the message if it has at most `limit` bytes. Copies the bytes only if they arrived in several
     /// chunks.
-    consuming func withMessage(limit: Int, _ body: (RawSpan) -> Void) -> Outcome {
+    ///
+    /// - Parameter rejectionIfLarge: Called before a large message is decompressed. Returns nil to continue.
+    consuming func withMessage(limit: Int, rejectionIfLarge: () -> EtcdError?, body: (RawSpan) -> Void) -> Outcome {
         func deliver(_ message: RawSpan) -> Outcome {
             if let error = MessageFraming.rejection(of: message, limit: limit) { return .rejected(error) }
             body(message)
@@ -153,7 +157,8 @@ struct ReceivedMessage: ~Copyable {
         let outcome = unsafe withUnsafeMutablePointer(to: &copy) { slice in
             let bytes = unsafe UnsafeRawBufferPointer(slice: slice)
             if compression != GRPC_COMPRESS_NONE {
-                return unsafe Self.unpack(bytes, isGzip: compression == GRPC_COMPRESS_GZIP, limit: limit, body)
+                return unsafe Self.unpack(
+                    bytes, isGzip: compression == GRPC_COMPRESS_GZIP, limit: limit, rejectionIfLarge, body)
             }
             return deliver(unsafe bytes.bytes)
         }
@@ -163,12 +168,23 @@ struct ReceivedMessage: ~Copyable {
 
     /// Decompresses a message and calls `body` with it if it has at most `limit` bytes.
     ///
-    /// The length at the end of gzip data is checked first. Decompressing up to the limit takes 2 ms, and a few
-    /// kilobytes can contain gigabytes.
+    /// A few kilobytes can contain gigabytes, and a megabyte of content can take 0.1 s. The first attempt therefore
+    /// ends at the length that every client may send.
     private static func unpack(
+        _ packed: UnsafeRawBufferPointer, isGzip: Bool, limit: Int, _ rejectionIfLarge: () -> EtcdError?,
+        _ body: (RawSpan) -> Void
+    ) -> Outcome {
+        let firstLimit = min(limit, CallLimits.maxUncheckedByteCount)
+        let outcome = unsafe inflate(packed, isGzip: isGzip, limit: firstLimit, body)
+        guard case .tooLongDecompressed = outcome, firstLimit < limit else { return outcome }
+        if isGzip, unsafe gzipLength(packed) > limit { return .tooLongDecompressed }
+        if let error = rejectionIfLarge() { return .rejected(error) }
+        return unsafe inflate(packed, isGzip: isGzip, limit: limit, body)
+    }
+
+    private static func inflate(
         _ packed: UnsafeRawBufferPointer, isGzip: Bool, limit: Int, _ body: (RawSpan) -> Void
     ) -> Outcome {
-        if isGzip, unsafe gzipLength(packed) > limit { return .tooLongDecompressed }
         var length = 0
         let unpacked = unsafe Bytes(unsafeUninitializedCapacity: limit) { output, count in
             let input = unsafe packed.bindMemory(to: UInt8.self)

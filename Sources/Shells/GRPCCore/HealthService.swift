@@ -63,8 +63,9 @@ struct HealthService {
     }
 
     /// Returns true if an encoded `HealthCheckRequest` concerns the whole server, false for another service, and nil if
-    /// the request is malformed.
+    /// the request is malformed. A large request is not read, because the service requires no user.
     static func concernsServer(_ message: RawSpan) -> Bool? {
+        guard message.byteCount <= CallLimits.maxUncheckedByteCount else { return false }
         var reader = FieldReader(Bytes(copying: message))
         var isServer = true
         while !reader.isAtEnd {

@@ -136,6 +136,21 @@ package protocol CallHandler: AnyObject {
     ///
     /// Not called for calls that ended with `respond`, `fail` or `finish`.
     func callEnded(_ call: CallID)
+
+    /// Returns the error for a client that may not send large messages; nil if it may, which is the default. A
+    /// transport asks before it decompresses more than `CallLimits.maxUncheckedByteCount`.
+    func rejectionOfLargeMessage(on call: CallID) -> EtcdError?
+}
+
+extension CallHandler {
+    package func rejectionOfLargeMessage(on call: CallID) -> EtcdError? { nil }
+}
+
+/// Limits that transports and services share.
+package enum CallLimits {
+    /// Maximum size in bytes of a message that is read without a user. A megabyte of tiny fields takes 25 ms of the
+    /// loop's time, and gzip reduces it to a kilobyte.
+    package static let maxUncheckedByteCount = 64 << 10
 }
 
 /// Identifies a call from its arrival until its end.
