@@ -15,7 +15,7 @@ import Testing
         var bodies: [String] = []
         var hasInputEnded = false
         var errorCount = 0
-        private var body = ""
+        var body = ""
         private var isResponding = false
 
         func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -81,12 +81,23 @@ import Testing
                     let read = input.readSlice(length: min(readByteCount, input.readableBytes))
                 {
                     try channel.writeInbound(read)
+                    channel.embeddedEventLoop.run()
                     while handler.respond(channel) {}
                 }
                 #expect(handler.bodies == [first.1, second.1, ""] && handler.errorCount == 0, "\(first.0)\(second.0)")
                 #expect(try channel.finish().isClean)
             }
         }
+    }
+
+    @Test func tinyChunksNeedSeveralTurns() throws {
+        let (channel, handler) = try connect()
+        let chunks = String(repeating: "1\r\na\r\n", count: 1000)
+        try channel.writeInbound(ByteBuffer(string: Self.chunked + chunks + "0\r\n\r\n"))
+        channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
+        #expect((1...64).contains(handler.body.count) && !handler.hasInputEnded)
+        channel.embeddedEventLoop.run()
+        #expect(handler.bodies == [String(repeating: "a", count: 1000)] && handler.hasInputEnded)
     }
 
     @Test(arguments: [(get, false), ("\r\n", true)])

@@ -34,6 +34,8 @@ struct RequestFraming {
 
     /// Maximum length in bytes of a slice with fields, whose memory counts only after the decoder has received it.
     private static let maxFieldSliceByteCount = 4096
+    /// Maximum number of chunks in a slice. Each costs several microseconds, however short it is.
+    private static let maxChunkCount = 16
 
     /// Length in bytes of the head or the trailers that the decoder has received, but not completed.
     private(set) var fieldByteCount = 0
@@ -82,16 +84,17 @@ struct RequestFraming {
         return ByteBuffer(bytes: fields)
     }
 
-    /// Returns the number of bytes that belong to the body, without its trailers. It is at least 1.
+    /// Returns the number of bytes in the next slice of the body, without its trailers. It is at least 1.
     private mutating func scanBody(_ bytes: ByteBufferView) -> Int {
         var rest = bytes
+        var chunkCount = 0
         /// Skips bytes, and returns how many are missing.
         func skip(_ count: UInt64) -> UInt64 {
             let skipped = min(count, UInt64(rest.count))
             rest = rest.dropFirst(Int(skipped))
             return count - skipped
         }
-        while let byte = rest.first {
+        while let byte = rest.first, chunkCount < Self.maxChunkCount {
             switch state {
             case .body(let count):
                 // The decoder reports the end. If it expects more, it receives one byte at a time.
@@ -112,10 +115,11 @@ struct RequestFraming {
             case .chunkData(let count):
                 let missingCount = skip(count)
                 state = missingCount == 0 ? .chunkSize(0) : .chunkData(remainingByteCount: missingCount)
+                chunkCount += 1
             case .idle, .head, .trailers, .discarding: return bytes.count - rest.count
             }
         }
-        return bytes.count
+        return bytes.count - rest.count
     }
 
     // MARK: Output of the decoder

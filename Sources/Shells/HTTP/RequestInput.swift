@@ -38,6 +38,9 @@ final class RequestInput: ChannelDuplexHandler, RemovableChannelHandler {
     /// Memory in bytes that does not count, so that ordinary requests always continue.
     private static let freeByteCount = fieldExpansion * HTTPRequestHead.freeByteCount
 
+    /// Maximum number of slices that the decoder receives in one turn of the event loop.
+    private static let maxSliceCount = 4
+
     private let memory: RequestMemory
     private var framing = RequestFraming()
     /// The input that the decoder has not received.
@@ -76,8 +79,7 @@ final class RequestInput: ChannelDuplexHandler, RemovableChannelHandler {
         guard !isDelivering else { return }
         guard hasHeldInput else { return context.read() }
         // The caller may be in the middle of a response.
-        isDelivering = true
-        context.eventLoop.assumeIsolated().execute { self.deliver(context) }
+        deliverLater(context)
     }
 
     /// After the close of the output, the later handlers would read and drop any number of requests in one turn.
@@ -97,9 +99,15 @@ final class RequestInput: ChannelDuplexHandler, RemovableChannelHandler {
 
     // MARK: Delivery
 
+    private func deliverLater(_ context: ChannelHandlerContext) {
+        isDelivering = true
+        context.eventLoop.assumeIsolated().execute { self.deliver(context) }
+    }
+
     private func deliver(_ context: ChannelHandlerContext) {
         isDelivering = true
-        while isReadPending, let slice = framing.takeSlice(from: &held) {
+        for _ in 0..<Self.maxSliceCount {
+            guard isReadPending, let slice = framing.takeSlice(from: &held) else { break }
             isReadPending = false
             context.fireChannelRead(wrapInboundOut(slice))
             guard reserve(heldByteCount: 0, context) else { return }
@@ -109,8 +117,10 @@ final class RequestInput: ChannelDuplexHandler, RemovableChannelHandler {
         isDelivering = false
         framing.skipEmptyLines(in: &held)
         if hasHeldInput { held.compact() } else { held = ByteBuffer() }
-        guard reserve(heldByteCount: held.storageCapacity, context), !hasHeldInput else { return }
-        if exchange(&isEndPending, with: false) {
+        guard reserve(heldByteCount: held.storageCapacity, context) else { return }
+        if hasHeldInput {
+            if isReadPending { deliverLater(context) }
+        } else if exchange(&isEndPending, with: false) {
             context.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
         } else if isReadPending {
             context.read()
