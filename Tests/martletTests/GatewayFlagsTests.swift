@@ -17,7 +17,7 @@ import Testing
             },
             resolve: { (host) throws(NameResolver.Failure) in
                 if host == "nowhere" { throw NameResolver.Failure("no such host") }
-                return host == "localhost" ? "127.0.0.1" : host
+                return host == "localhost" ? ["127.0.0.1", "::1"] : [host]
             }, verify: { $0.host == "bad.x.test" ? "EOF" : nil })
     }
 
@@ -72,6 +72,14 @@ import Testing
         (
             ["--endpoints=localhost:7", "--listen-addr=127.0.0.1:7"],
             "SRV or endpoint (localhost:7->127.0.0.1:7) should not resolve to the gateway listen addr (127.0.0.1:7)"
+        ),
+        (
+            ["--endpoints=localhost:7", "--listen-addr=[::1]:7"],
+            "SRV or endpoint (localhost:7->::1:7) should not resolve to the gateway listen addr ([::1]:7)"
+        ),
+        (
+            ["--endpoints=[::1]:7", "--listen-addr=localhost:7"],
+            "SRV or endpoint ([::1]:7->::1:7) should not resolve to the gateway listen addr (localhost:7)"
         ),
         (
             ["--discovery-srv=x.test", "--insecure-discovery"],

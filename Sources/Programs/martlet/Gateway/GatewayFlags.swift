@@ -40,12 +40,12 @@ struct GatewayFlags {
     ///
     /// - Parameters:
     ///   - lookUp: Returns the SRV records of a service.
-    ///   - resolve: Returns the first address of a host.
+    ///   - resolve: Returns the addresses of a host.
     ///   - verify: Connects to an endpoint with TLS. Returns the reason if that fails.
     /// - Throws: `ConfigurationError` with etcd's message.
     init(
         _ flags: FlagSet, lookUp: (String) throws(NameResolver.Failure) -> [ServiceRecord] = NameResolver.services,
-        resolve: (String) throws(NameResolver.Failure) -> String = NameResolver.address,
+        resolve: (String) throws(NameResolver.Failure) -> [String] = NameResolver.addresses,
         verify: ((GatewayEndpoint) -> String?)? = nil
     ) throws(ConfigurationError) {
         let address = flags.text("listen-addr")
@@ -69,14 +69,14 @@ struct GatewayFlags {
         guard !endpoints.isEmpty else {
             throw ConfigurationError((["no endpoints found"] + rejections).joined(separator: "; "))
         }
-        guard let listenAddress = try? resolve(host) else {
+        guard let listenAddresses = try? resolve(host) else {
             throw ConfigurationError("failed to resolve listen host: \(host)")
         }
         for endpoint in endpoints {
-            guard let target = try? resolve(endpoint.host) else {
+            guard let targets = try? resolve(endpoint.host) else {
                 throw ConfigurationError("failed to resolve endpoint host: \(endpoint.host)")
             }
-            if endpoint.port == port, target == listenAddress {
+            if endpoint.port == port, let target = targets.first(where: listenAddresses.contains) {
                 throw ConfigurationError(
                     "SRV or endpoint (\(endpoint)->\(target):\(port)) should not resolve to the gateway listen addr "
                         + "(\(address))")
