@@ -29,8 +29,8 @@ import Testing
     }
 
     @Test func endpointsCanBeURLsWithoutAPort() throws {
-        let flags = try read(["--endpoints=http://a:1,b,[::1]:3", "--retry-delay=5s"])
-        #expect(flags.endpoints.map(\.description) == ["a:1", "b:2379", "[::1]:3"])
+        let flags = try read(["--endpoints=http://a:1,b,[::1]:3,https://u:p@c:4?d=/", "--retry-delay=5s"])
+        #expect(flags.endpoints.map(\.description) == ["a:1", "b:2379", "[::1]:3", "c:4"])
         #expect(flags.retryNanoseconds == 5_000_000_000)
     }
 

@@ -18,8 +18,9 @@ struct GatewayFlags {
         Flag("discovery-srv-name", .text, "", "Suffix of the services' names in DNS, after a dash."),
         Flag(
             "insecure-discovery", .boolean, "false",
-            "Accept endpoints in the SRV records without TLS or without a valid certificate."),
-        Flag("trusted-ca-file", .text, "", "CA file for the certificates of these endpoints."),
+            "Accept endpoints in the SRV records without TLS, and those that accept no connection at the start."),
+        Flag(
+            "trusted-ca-file", .text, "", "No effect. As in etcd, the gateway verifies no certificate; its clients do."),
         Flag("listen-addr", .text, "127.0.0.1:23790", "Address to listen on."),
         Flag("retry-delay", .duration, "1m0s", "Time between two attempts to reach a failed endpoint."),
     ]
@@ -41,12 +42,12 @@ struct GatewayFlags {
     /// - Parameters:
     ///   - lookUp: Returns the SRV records of a service.
     ///   - resolve: Returns the addresses of a host.
-    ///   - verify: Connects to an endpoint with TLS. Returns the reason if that fails.
+    ///   - verify: Connects to an endpoint. Returns the reason if that fails.
     /// - Throws: `ConfigurationError` with etcd's message.
     init(
         _ flags: FlagSet, lookUp: (String) throws(NameResolver.Failure) -> [ServiceRecord] = NameResolver.services,
         resolve: (String) throws(NameResolver.Failure) -> [String] = NameResolver.addresses,
-        verify: ((GatewayEndpoint) -> String?)? = nil
+        verify: (GatewayEndpoint) -> String? = failure(connectingTo:)
     ) throws(ConfigurationError) {
         let address = flags.text("listen-addr")
         guard let (host, port) = Self.split(address) else {
@@ -56,10 +57,8 @@ struct GatewayFlags {
         var rejections: [String] = []
         if !flags.text("discovery-srv").isEmpty {
             let isInsecure = flags.boolean("insecure-discovery")
-            var verify = verify
-            if verify == nil, !isInsecure { verify = try Self.verifier(flags) }
             for (endpoint, isSecure) in try Self.discover(flags, lookUp) {
-                let failure = isInsecure ? nil : isSecure ? verify?(endpoint) : "no TLS"
+                let failure = isInsecure ? nil : isSecure ? verify(endpoint) : "no TLS"
                 if let failure { rejections.append("\(endpoint): \(failure)") } else { endpoints.append(endpoint) }
             }
         }
@@ -93,7 +92,10 @@ struct GatewayFlags {
     /// Parses an endpoint, which can be a URL. The default port is 2379.
     private static func endpoint(_ text: String) throws(ConfigurationError) -> GatewayEndpoint {
         var address = text
-        if let scheme = text.firstRange(of: "://") { address = String(text[scheme.upperBound...].prefix { $0 != "/" }) }
+        if let scheme = text.firstRange(of: "://") {
+            let authority = text[scheme.upperBound...].prefix { !"/?#".contains($0) }
+            address = String(authority.split(separator: "@", omittingEmptySubsequences: false).last ?? "")
+        }
         if split(address) == nil { address += ":2379" }
         guard let (host, port) = split(address), !host.isEmpty else {
             throw ConfigurationError("error parsing endpoint \(GoText.quoted(text))")
@@ -101,21 +103,13 @@ struct GatewayFlags {
         return GatewayEndpoint(host: host, port: port)
     }
 
-    /// Returns the function that checks the certificates of endpoints. They can be valid for the domain of the SRV
-    /// records.
-    private static func verifier(_ flags: FlagSet) throws(ConfigurationError) -> (GatewayEndpoint) -> String? {
-        var files = CertificateFiles()
-        files.authorities = flags.text("trusted-ca-file")
-        files.discoveryDomain = flags.text("discovery-srv")
-        do {
-            let tls = try TLSContext(try CertificateStore(files) { _ in }, as: .client)
-            return { endpoint in
-                HTTPEndpoint(Bytes(text: "https://\(endpoint)")).flatMap {
-                    Dialer.failure(connectingTo: $0, .init(tls: tls))?.description
-                }
-            }
-        } catch {
-            throw ConfigurationError("\(error)")
+    /// Opens a TCP connection to an endpoint, and returns the reason of a failure. etcd's check performs no handshake
+    /// either (v3.6 `client/pkg/transport/tls.go`, `ValidateSecureEndpoints`). The clients verify the certificates.
+    static func failure(connectingTo endpoint: GatewayEndpoint) -> String? {
+        var settings = Dialer.Settings()
+        settings.connectNanoseconds = 5_000_000_000
+        return HTTPEndpoint(Bytes(text: "http://\(endpoint)")).flatMap {
+            Dialer.failure(connectingTo: $0, settings)?.description
         }
     }
 
