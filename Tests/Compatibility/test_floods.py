@@ -16,8 +16,9 @@ from support.capacity import FEW_DESCRIPTORS, WITH_FEW_DESCRIPTORS, WITH_LITTLE_
 from support.checks import check, note
 from support.http2 import ACK, DATA, END_HEADERS, END_STREAM, HEADERS, PREFACE, REQUEST, SETTINGS, frame, headers, message
 from support.http2_client import HTTP2Client
+from support.messages import encode
 from support.servers import SERVER, Server, wait_until
-from support.under_attack import CASES, Files, create_files, under_attack
+from support.under_attack import CASES, Files, create_files, enable_authentication, under_attack
 
 SECONDS = 2.0
 
@@ -152,6 +153,15 @@ def test_members_and_blocks_of_gzip() -> None:
             check(f"{name}: the put is {'rejected' if expected == b'old' else 'complete'}", client.call("KV/Range", key=b"k")["kvs"][0].get("value") == expected)
 
 
+def test_large_compressed_messages_need_a_user() -> None:
+    put = message(gzip.compress(encode("etcdserverpb.PutRequest", {"key": b"k", "value": bytes(100_000)})), flag=1)
+    with Server() as server, server.client() as client, HTTP2Client(server.endpoint) as raw:
+        token = enable_authentication(client)
+        for fields, error in (({}, "etcdserver: user name is empty"), ({"token": "a.1"}, "etcdserver: invalid auth token"), ({"token": token}, "")):
+            stream = raw.finish(raw.open(headers({**REQUEST, ":path": "/etcdserverpb.KV/Put", "grpc-encoding": "gzip", **fields}), put, ends=True))
+            check(error or "a user's put succeeds", stream.blocks[-1].get("grpc-message", "") == error and (stream.blocks[-1]["grpc-status"] == "0") == (not error), stream.blocks)
+
+
 def test_large_messages_of_strangers_are_not_read() -> None:
     """Each of the 15 million fields costs time, and so does their decompression."""
     fields = b"\x0a\x00" * 15_000_000
@@ -163,12 +173,10 @@ def test_large_messages_of_strangers_are_not_read() -> None:
                 raw.finish(raw.open(headers({**REQUEST, ":path": path, "grpc-encoding": "gzip"}), message(body, flag=flag), ends=True))
             return server.cpu_seconds() - start
 
-        client.call("Auth/UserAdd", name="root", password="secret")
-        client.call("Auth/UserGrantRole", user="root", role="root")
-        client.call("Auth/AuthEnable")
-        one_field = b"\x0a\xfb\x86\xa7\x0e" + bytes(len(fields) - 5)
+        enable_authentication(client)
+        one_field = b"\x7a\xfb\x86\xa7\x0e" + bytes(len(fields) - 5)
         for path in ("/etcdserverpb.KV/Txn", "/grpc.health.v1.Health/Check", "/etcdserverpb.Watch/Watch"):
             receiving = cpu_seconds(path, one_field, 0, 4)
             plain, compressed = cpu_seconds(path, fields, 0, 4), cpu_seconds(path, packed, 1, 16)
-            check(f"{path}: tiny fields cost about as much as one long field", plain < 3 * receiving, (plain, receiving))
+            check(f"{path}: tiny fields cost about as much as one long field", plain < 2.5 * receiving, (plain, receiving))
             check(f"{path}: 16 compressed messages cost less than 4 plain ones", compressed < receiving, (compressed, receiving))

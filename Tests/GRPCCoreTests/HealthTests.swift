@@ -19,6 +19,8 @@ import Testing
                     == .success(Self.serving))
             let unknown = GRPCStatus(code: StatusCode.notFound.rawValue, message: Bytes(text: "unknown service"))
             #expect(client.call(Self.check, message: [0x0a, 1, 65]) == .failure(unknown))
+            let manyFields = Bytes(repeating: 0x10, count: CallLimits.maxUncheckedByteCount + 2)
+            #expect(client.call(Self.check, message: manyFields) == .failure(unknown))
             server.perform { server, _ in server.setServing(false) }
             #expect(client.call(Self.check, message: []) == .success(Self.notServing))
         }

@@ -60,12 +60,15 @@ def prepare(client: Client, attack: Attack) -> Tuple[Tuple[str, str], ...]:
     """Creates the data that an attack requires. Returns the metadata of the client's further calls."""
     client.call("KV/Put", key=b"k", value=b"v")
     client.call("KV/Put", key=LARGE_KEY, value=bytes(LARGE_SIZE))
-    if not attack.tokens:
-        return ()
+    return (("token", enable_authentication(client)),) if attack.tokens else ()
+
+
+def enable_authentication(client: Client) -> str:
+    """Returns a token of the user root."""
     client.call("Auth/UserAdd", name=b"root", password=b"root")
     client.call("Auth/UserGrantRole", user=b"root", role=b"root")
     client.call("Auth/AuthEnable")
-    return (("token", client.call("Auth/Authenticate", name=b"root", password=b"root")["token"].decode()),)
+    return client.call("Auth/Authenticate", name=b"root", password=b"root")["token"].decode()
 
 
 def large_regions(server: Server) -> str:
