@@ -153,13 +153,16 @@ def test_members_and_blocks_of_gzip() -> None:
             check(f"{name}: the put is {'rejected' if expected == b'old' else 'complete'}", client.call("KV/Range", key=b"k")["kvs"][0].get("value") == expected)
 
 
-def test_large_compressed_messages_need_a_user() -> None:
+def test_large_compressed_messages_need_a_user(tmp_path) -> None:
     put = message(gzip.compress(encode("etcdserverpb.PutRequest", {"key": b"k", "value": bytes(100_000)})), flag=1)
-    with Server() as server, server.client() as client, HTTP2Client(server.endpoint) as raw:
+    audit = tmp_path / "audit.log"
+    with Server(flags=["--audit-log", str(audit)]) as server, server.client() as client, HTTP2Client(server.endpoint) as raw:
         token = enable_authentication(client)
-        for fields, error in (({}, "etcdserver: user name is empty"), ({"token": "a.1"}, "etcdserver: invalid auth token"), ({"token": token}, "")):
+        invalid = "etcdserver: invalid auth token"
+        for fields, error in (({}, "etcdserver: user name is empty"), ({"token": "a.1"}, invalid), ({"token": "a.999"}, invalid), ({"token": token}, "")):
             stream = raw.finish(raw.open(headers({**REQUEST, ":path": "/etcdserverpb.KV/Put", "grpc-encoding": "gzip", **fields}), put, ends=True))
             check(error or "a user's put succeeds", stream.blocks[-1].get("grpc-message", "") == error and (stream.blocks[-1]["grpc-status"] == "0") == (not error), stream.blocks)
+        check("each call has an audit record", wait_until(lambda: audit.read_text().count("KV/Put") == 4), audit.read_text())
 
 
 def test_large_messages_of_strangers_are_not_read() -> None:

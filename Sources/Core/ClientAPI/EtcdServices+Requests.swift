@@ -14,16 +14,12 @@ extension EtcdServices {
     /// millisecond per kilobyte.
     static let maxUncheckedListByteCount = 1 << 10
 
-    package func rejectionOfLargeMessage(on call: CallID) -> EtcdError? {
-        do throws(EtcdError) {
-            try check(.largeMessage, RequestToken(call))
-            return nil
-        } catch {
-            return error
-        }
-    }
+    package func permitsLargeMessage(on call: CallID) -> Bool { (try? check(.largeMessage, RequestToken(call))) != nil }
 
-    func isFromStranger(_ call: CallID) -> Bool { rejectionOfLargeMessage(on: call) != nil }
+    /// Returns false for the large message of a stranger, which is rejected without being read.
+    func isReadable(_ message: RawSpan, of call: CallID) -> Bool {
+        message.byteCount <= CallLimits.maxUncheckedByteCount || permitsLargeMessage(on: call)
+    }
 
     func dispatch(_ method: EtcdMethod, _ message: RawSpan, _ token: RequestToken) throws(EtcdError) {
         if method.needsUser(forByteCount: message.byteCount) {

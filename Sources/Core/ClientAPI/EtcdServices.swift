@@ -103,10 +103,9 @@ package final class EtcdServices: CallHandler {
         guard let method = EtcdMethod(rawValue: method.rawValue) else {
             unreachable("all methods are registered")
         }
-        // A stranger's large message is rejected later, without being read.
-        let readable = message.byteCount > CallLimits.maxUncheckedByteCount && isFromStranger(call) ? .init() : message
-        guard isServed(method, readable) else { return fail(call, .notSupportedForLearner) }
+        guard isServed(call, method, message) else { return fail(call, .notSupportedForLearner) }
         guard countClient(of: call, isStream: false) else { return }
+        let readable = isReadable(message, of: call) ? message : RawSpan()
         journal.begin(call, method, readable, now: transports[call].arrivalNanoseconds)
         guard beginRecord(of: call, method, message) else { return }
         guard node.hasLeader || admitWithoutLeader(call, byteCount: message.byteCount) else {
@@ -140,13 +139,13 @@ package final class EtcdServices: CallHandler {
     }
 
     private func countIfUnadmitted(_ call: CallID, _ method: EtcdMethod, _ message: RawSpan) throws(EtcdError) {
-        try unadmitted.add(call, method, byteCount: message.byteCount, isFromStranger: isFromStranger(call))
+        try unadmitted.add(call, method, byteCount: message.byteCount, isFromStranger: !permitsLargeMessage(on: call))
     }
 
     /// Returns true if a message must wait until this member knows the call's token. It is then executed later.
     private func isEarly(_ call: CallID, _ method: EtcdMethod, _ message: RawSpan) -> Bool {
-        // Authenticate ignores the token.
-        guard node.applier.auth.isEnabled, method != .authenticate,
+        // Authenticate ignores the token. A substitute must fail with the token's error, on which clients retry.
+        guard node.applier.auth.isEnabled, method != .authenticate, !CallLimits.isSubstitute(message),
             let index = responder.missingEntry(of: call)
         else { return false }
         return earlyMessages.add(
@@ -186,11 +185,12 @@ package final class EtcdServices: CallHandler {
 
     /// Returns true if this member may serve a call. A learner only serves requests that need no other member (etcd
     /// v3.6 `server/etcdserver/api/v3rpc/interceptor.go`).
-    private func isServed(_ method: EtcdMethod, _ message: RawSpan) -> Bool {
+    private func isServed(_ call: CallID, _ method: EtcdMethod, _ message: RawSpan) -> Bool {
         guard node.isLearner else { return true }
         switch method {
         case .status, .snapshot: return true
-        // A malformed request is rejected later with its own error.
+        // An unreadable or malformed request is rejected later with its own error.
+        case .range where !isReadable(message, of: call): return true
         case .range: return (try? decoder.decode(RangeRequest.self, message))?.serializable ?? true
         default: return false
         }
@@ -467,7 +467,7 @@ package final class EtcdServices: CallHandler {
     /// Rejects a stream that this member cannot serve, and returns false. Monitors the leader for streams that require
     /// one.
     private func admit(_ call: CallID, _ method: EtcdMethod, _ message: RawSpan) -> Bool {
-        guard isServed(method, message) else {
+        guard isServed(call, method, message) else {
             fail(call, .notSupportedForLearner)
             return false
         }

@@ -243,7 +243,7 @@ extension GRPCClientChannel {
         unsafe slots[slot].storage.pointee.received = nil
         var bytes: Bytes?
         _ = unsafe ReceivedMessage(buffer).withMessage(
-            limit: .max, rejectionIfLarge: { nil }, body: { bytes = Bytes(copying: $0) })
+            limit: .max, mayBeLarge: { true }, body: { bytes = Bytes(copying: $0) })
         return bytes
     }
 

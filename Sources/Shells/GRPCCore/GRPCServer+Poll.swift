@@ -148,7 +148,7 @@ extension GRPCServer {
             return
         }
         let outcome = received.withMessage(limit: settings.http2.maxMessageByteCount) {
-            handler.rejectionOfLargeMessage(on: call)
+            handler.permitsLargeMessage(on: call)
         } body: { message in
             lockedCounts.withLock { $0.received(slots[slot].registration, byteCount: message.byteCount) }
             handler.streamMessage(call, message: message)

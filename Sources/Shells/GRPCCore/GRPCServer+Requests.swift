@@ -66,7 +66,7 @@ extension GRPCServer {
             return
         }
         let outcome = received.withMessage(limit: settings.http2.maxMessageByteCount) {
-            isHandlers(slot: slot) ? handler.rejectionOfLargeMessage(on: call) : HealthService.unknownService
+            isHandlers(slot: slot) && handler.permitsLargeMessage(on: call)
         } body: { message in
             countStart(slot: slot, requestByteCount: message.byteCount)
             switch (method.target, method.kind) {
@@ -116,7 +116,7 @@ extension GRPCServer {
 struct ReceivedMessage: ~Copyable {
     enum Outcome {
         case delivered
-        /// The filter has replaced an invalid message, or the client may not send a large one.
+        /// The filter has replaced an invalid message.
         case rejected(EtcdError)
         /// The decompressed message exceeds the limit.
         case tooLongDecompressed
@@ -139,8 +139,8 @@ struct ReceivedMessage: ~Copyable {
     /// Calls `body` with the message if it has at most `limit` bytes. Copies the bytes only if they arrived in several
     /// chunks.
     ///
-    /// - Parameter rejectionIfLarge: Called before a large message is decompressed. Returns nil to continue.
-    consuming func withMessage(limit: Int, rejectionIfLarge: () -> EtcdError?, body: (RawSpan) -> Void) -> Outcome {
+    /// - Parameter mayBeLarge: Called before a large message is decompressed. False selects the substitute.
+    consuming func withMessage(limit: Int, mayBeLarge: () -> Bool, body: (RawSpan) -> Void) -> Outcome {
         func deliver(_ message: RawSpan) -> Outcome {
             if let error = MessageFraming.rejection(of: message, limit: limit) { return .rejected(error) }
             body(message)
@@ -158,7 +158,7 @@ struct ReceivedMessage: ~Copyable {
             let bytes = unsafe UnsafeRawBufferPointer(slice: slice)
             if compression != GRPC_COMPRESS_NONE {
                 return unsafe Self.unpack(
-                    bytes, isGzip: compression == GRPC_COMPRESS_GZIP, limit: limit, rejectionIfLarge, body)
+                    bytes, isGzip: compression == GRPC_COMPRESS_GZIP, limit: limit, mayBeLarge, body)
             }
             return deliver(unsafe bytes.bytes)
         }
@@ -171,15 +171,17 @@ struct ReceivedMessage: ~Copyable {
     /// A few kilobytes can contain gigabytes, and a megabyte of content can take 0.1 s. The first attempt therefore
     /// ends at the length that every client may send.
     private static func unpack(
-        _ packed: UnsafeRawBufferPointer, isGzip: Bool, limit: Int, _ rejectionIfLarge: () -> EtcdError?,
+        _ packed: UnsafeRawBufferPointer, isGzip: Bool, limit: Int, _ mayBeLarge: () -> Bool,
         _ body: (RawSpan) -> Void
     ) -> Outcome {
         let firstLimit = min(limit, CallLimits.maxUncheckedByteCount)
         let outcome = unsafe inflate(packed, isGzip: isGzip, limit: firstLimit, body)
         guard case .tooLongDecompressed = outcome, firstLimit < limit else { return outcome }
         if isGzip, unsafe gzipLength(packed) > limit { return .tooLongDecompressed }
-        if let error = rejectionIfLarge() { return .rejected(error) }
-        return unsafe inflate(packed, isGzip: isGzip, limit: limit, body)
+        if mayBeLarge() { return unsafe inflate(packed, isGzip: isGzip, limit: limit, body) }
+        let substitute = CallLimits.substitute
+        body(unsafe substitute.span.bytes)
+        return .delivered
     }
 
     private static func inflate(

@@ -137,13 +137,13 @@ package protocol CallHandler: AnyObject {
     /// Not called for calls that ended with `respond`, `fail` or `finish`.
     func callEnded(_ call: CallID)
 
-    /// Returns the error for a client that may not send large messages; nil if it may, which is the default. A
-    /// transport asks before it decompresses more than `CallLimits.maxUncheckedByteCount`.
-    func rejectionOfLargeMessage(on call: CallID) -> EtcdError?
+    /// Returns whether the client of a call may send large messages, which is the default. A transport asks before it
+    /// decompresses more than `CallLimits.maxUncheckedByteCount`, and otherwise delivers `CallLimits.substitute`.
+    func permitsLargeMessage(on call: CallID) -> Bool
 }
 
 extension CallHandler {
-    package func rejectionOfLargeMessage(on call: CallID) -> EtcdError? { nil }
+    package func permitsLargeMessage(on call: CallID) -> Bool { true }
 }
 
 /// Limits that transports and services share.
@@ -151,6 +151,16 @@ package enum CallLimits {
     /// Maximum size in bytes of a message that is read without a user. A megabyte of tiny fields takes 25 ms of the
     /// loop's time, and gzip reduces it to a kilobyte.
     package static let maxUncheckedByteCount = 64 << 10
+
+    /// Replaces a large message that was not decompressed, so that its call is rejected and recorded like any other. It
+    /// can never be executed, because protobuf has no wire type 7.
+    package static let substitute = Bytes(repeating: 0xFF, count: maxUncheckedByteCount + 1)
+
+    /// Returns true for the substitute, and for some other messages that are equally malformed.
+    package static func isSubstitute(_ message: RawSpan) -> Bool {
+        var position = 0
+        return message.byteCount == maxUncheckedByteCount + 1 && message.varint(at: &position) == nil
+    }
 }
 
 /// Identifies a call from its arrival until its end.
