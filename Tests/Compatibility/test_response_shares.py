@@ -106,13 +106,15 @@ def test_a_short_range_stream_does_not_fail_because_of_the_budget():
             assert b"value" in next(stream)
 
 
-def test_unread_range_streams_with_short_chunks():
-    """Each of 20,000 streams has two chunks just below the length from which on the budget counts them."""
+@pytest.mark.parametrize("value_size, next_key, connection_count", [(1590, b"a20", 200), (1, b"a09" + bytes(MB), 10)], ids=["two chunks", "a long next key"])
+def test_unread_range_streams_with_short_chunks(value_size, next_key, connection_count):
+    """The budget does not count chunks below 16 KiB. The first one has ten records."""
     with filled(MB, WITH_LITTLE_MEMORY) as (server, client, _), contextlib.ExitStack() as stack:
         for number in range(20):
-            client.call("KV/Put", key=b"a%d" % number, value=bytes(1590))
+            client.call("KV/Put", key=b"a%02d" % number, value=bytes(value_size))
+        client.call("KV/Put", key=next_key)
         closed_window = PREFACE + frame(SETTINGS, 0, 0, b"\x00\x04\x00\x00\x00\x00")
-        for _ in range(200):
+        for _ in range(connection_count):
             stack.enter_context(unread(server, "/etcdserverpb.KV/RangeStream", "etcdserverpb.RangeRequest", {"key": b"a", "range_end": b"b"}, 100, "127.0.0.2", closed_window))
         wait_until_idle(server)
         assert server.memory("VmHWM") < 450 * MB, server.memory("VmHWM") // MB

@@ -189,6 +189,9 @@ package struct RangeCursor: ~Copyable, Sendable {
     /// Memory in bytes of the response so far, and of the keys that are collected for sorting.
     package var memoryByteCount: Int { body.memoryByteCount + candidates.memoryByteCount }
 
+    /// Memory in bytes of the key at which the read continues. It is not a part of `memoryByteCount`.
+    package var positionByteCount: Int { isDone ? 0 : position.count }
+
     /// Removes and returns the response part added since the last call. It consists of encoded records and, once the
     /// range is complete, the fields after them. Used to send the response in chunks.
     package mutating func takeBody() -> Bytes {

@@ -53,6 +53,9 @@ package final class RangeStreams: Component {
             return request
         }
 
+        /// Memory in bytes of the next chunk so far, and of the key behind it, which can be longer.
+        var memoryByteCount: Int { cursor.memoryByteCount + cursor.positionByteCount }
+
         /// Number of records up to the end of the next chunk.
         var maxRecordCount: Int { Int(sentRecordCount) + chunkRecordCount }
         /// Number of records that the next chunk can still take.
@@ -144,12 +147,13 @@ package final class RangeStreams: Component {
         if stream.phase == .sending { activate(stream, token) }
         guard stream.phase == .ready else { return nil }
         let isLast = stream.cursor.isDone
-        // The caller charges the chunk again when it sends it.
-        state.responses.hold(byteCount: 0, on: token)
         let body = stream.takeChunk(maxRequestByteCount: state.settings.maxRequestByteCount)
+        // The caller charges a long chunk when it sends it.
+        let isLong = state.responses.isLarge(byteCount: body.count, token)
+        state.responses.hold(byteCount: stream.memoryByteCount + (isLong ? 0 : body.count), on: token)
         if isLast {
             close(token)
-        } else if state.responses.isLarge(byteCount: body.count, token) || Canary.shortChunksReadAhead.isChosen {
+        } else if isLong || Canary.shortChunksReadAhead.isChosen {
             activate(stream, token)
         } else {
             stream.phase = .sending
@@ -220,7 +224,7 @@ package final class RangeStreams: Component {
             return
         }
         let isComplete = isDone || stream.isChunkFull(maxByteCount: maxChunkByteCount)
-        if isComplete, !state.responses.isLarge(byteCount: stream.cursor.memoryByteCount, token) {
+        if isComplete, !state.responses.isLarge(byteCount: stream.memoryByteCount, token) {
             return announceChunk(stream, token)
         }
         try reserve(stream, token)
@@ -228,10 +232,12 @@ package final class RangeStreams: Component {
         waitingForJob.add(token, token, client: stream.client)
     }
 
-    /// Reserves the memory of a stream's next chunk so far.
+    /// Reserves the memory of a stream, in place of what it holds.
     private func reserve(_ stream: Stream, _ token: RequestToken) throws(MVCCError) {
+        state.responses.hold(byteCount: 0, on: token)
+        let size = ResponseBudget.Size(byteCount: stream.cursor.bodyByteCount, memoryByteCount: stream.memoryByteCount)
         do throws(EtcdError) {
-            try state.responses.reserve(stream.cursor.size, for: token, pace: nil)
+            try state.responses.reserve(size, for: token, pace: nil)
         } catch {
             throw .etcd(error)
         }
@@ -249,7 +255,7 @@ package final class RangeStreams: Component {
     private func announceChunk(_ stream: Stream, _ token: RequestToken) {
         stream.phase = .ready
         state.responses.free(token)
-        state.responses.hold(byteCount: stream.cursor.memoryByteCount, on: token)
+        state.responses.hold(byteCount: stream.memoryByteCount, on: token)
         state.emit(.streamReady(token))
     }
 
@@ -262,7 +268,7 @@ package final class RangeStreams: Component {
         stream.cursor = job.range.cursor.take()
         activate(stream, job.token)
         // The next slice can wait behind thousands of other streams.
-        let isLarge = state.responses.isLarge(byteCount: stream.cursor.memoryByteCount, job.token)
+        let isLarge = state.responses.isLarge(byteCount: stream.memoryByteCount, job.token)
         if isLarge, !Canary.chunksOfJobsUncharged.isChosen { proceed(job.token, with: reserve) }
     }
 
