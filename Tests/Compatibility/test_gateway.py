@@ -64,8 +64,18 @@ def test_discovery_with_tls():
         records = [f"--srv-host=_etcd-client-ssl._tcp.{DOMAIN},m{port}.{DOMAIN},{port},1,1" for port in ports]
         with name_server([*records, f"--address=/{DOMAIN}/127.0.0.1"]), Gateway(f"--discovery-srv={DOMAIN}") as gateway:
             ready, rejected = gateway.wait("ready to proxy client requests"), gateway.wait("failed to validate discovered endpoints")
-            check("an endpoint that accepts connections is used", ready["endpoints"] == [f"m{ports[0]}.{DOMAIN}:{ports[0]}"], ready)
+            check("an endpoint that accepts connections is used", ready["endpoints"] == [f"m{ports[0]}.{DOMAIN}.:{ports[0]}"], ready)
             check("a closed port is rejected", f"m{ports[1]}" in rejected["error"] and "refused" in rejected["error"], rejected)
+
+
+def test_a_name_listens_on_its_ipv4_address(tmp_path):
+    hosts, port = tmp_path / "hosts", free_port()
+    hosts.write_text("::1 both.test\n127.0.0.1 both.test\n")
+    command = ["unshare", "--mount", "sh", "-c", f'mount --bind {hosts} /etc/hosts && exec "$@"', "sh", SERVER, "gateway", "start", f"--listen-addr=both.test:{port}"]
+    with subprocess.Popen(command, stderr=subprocess.DEVNULL) as gateway:
+        listener = wait_until(lambda: run("ss", "-Hltn", f"sport = :{port}")[1])
+        gateway.kill()
+    assert f"127.0.0.1:{port}" in listener
 
 
 def test_keepalive():

@@ -18,7 +18,7 @@ import Testing
             resolve: { (host) throws(NameResolver.Failure) in
                 if host == "nowhere" { throw NameResolver.Failure("no such host") }
                 return host == "localhost" ? ["127.0.0.1", "::1"] : [host]
-            }, verify: { $0.host == "bad.x.test" ? "EOF" : nil })
+            }, verify: { $0.host == "bad.x.test." ? "EOF" : nil })
     }
 
     @Test func defaultsAreEtcds() throws {
@@ -53,15 +53,15 @@ import Testing
         let flags = try read(
             ["--discovery-srv=x.test", "--discovery-srv-name=y", "--insecure-discovery"],
             records: ["_etcd-client-y._tcp.x.test": [record]])
-        #expect(flags.endpoints == [GatewayEndpoint(host: "m1.x.test", port: 3, priority: 1, weight: 2)])
+        #expect(flags.endpoints == [GatewayEndpoint(host: "m1.x.test.", port: 3, priority: 1, weight: 2)])
     }
 
     @Test func onlySecureEndpointsAreUsed() throws {
         let records = ["a", "bad"].map { ServiceRecord(priority: 0, weight: 0, port: 1, target: "\($0).x.test") }
         let names = ["_etcd-client-ssl._tcp.x.test": records, "_etcd-client._tcp.x.test": [records[0]]]
         let flags = try read(["--discovery-srv=x.test"], records: names)
-        #expect(flags.endpoints.map(\.description) == ["a.x.test:1"])
-        #expect(flags.rejections == ["bad.x.test:1: EOF", "a.x.test:1: no TLS"])
+        #expect(flags.endpoints.map(\.description) == ["a.x.test.:1"])
+        #expect(flags.rejections == ["bad.x.test.:1: EOF", "a.x.test.:1: no TLS"])
         #expect(try read(["--discovery-srv=x.test", "--insecure-discovery"], records: names).endpoints.count == 3)
     }
 

@@ -38,10 +38,10 @@ package final class Gateway: Sendable {
         self.report = report
     }
 
-    /// Starts to accept connections.
+    /// Starts to accept connections. As in Go, a name with several addresses selects one of IPv4.
     ///
     /// - Returns: The port, which the system chooses for 0.
-    /// - Throws: An `IOError` if the address is not available.
+    /// - Throws: `NameResolver.Failure`, or an `IOError` if the address is not available.
     @discardableResult
     package func listen(host: String, port: UInt16) throws -> UInt16 {
         let bootstrap = ServerBootstrap(group: group)
@@ -55,7 +55,7 @@ package final class Gateway: Sendable {
             .childChannelInitializer { [self] client in connect(client) }
         // As in Go, 0.0.0.0 includes IPv6, unless the system has none.
         let both = host == "0.0.0.0" ? try? bootstrap.bind(host: "::", port: Int(port)).wait() : nil
-        let listener = try both ?? bootstrap.bind(host: host, port: Int(port)).wait()
+        let listener = try both ?? bootstrap.bind(host: NameResolver.address(of: host), port: Int(port)).wait()
         let interval = TimeAmount.nanoseconds(retryNanoseconds)
         let retries = listener.eventLoop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { [self] _ in
             retryInactive()

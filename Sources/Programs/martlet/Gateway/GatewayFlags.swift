@@ -124,8 +124,9 @@ struct GatewayFlags {
             let service = "_\(base)\(suffix.isEmpty ? "" : "-\(suffix)")._tcp.\(domain)"
             do throws(NameResolver.Failure) {
                 for record in try lookUp(service) {
+                    // The final dot keeps the name out of the search domains.
                     let endpoint = GatewayEndpoint(
-                        host: record.target, port: record.port, priority: record.priority, weight: record.weight)
+                        host: record.target + ".", port: record.port, priority: record.priority, weight: record.weight)
                     endpoints.append((endpoint, base == "etcd-client-ssl"))
                 }
             } catch {
