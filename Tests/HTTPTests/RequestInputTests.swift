@@ -147,6 +147,7 @@ import Testing
         func send(_ text: String) throws -> EmbeddedChannel {
             let channel = try connect().0
             try channel.writeInbound(ByteBuffer(string: text))
+            channel.embeddedEventLoop.run()
             return channel
         }
         let channels = try [input, input, input, Self.get + Self.get].map(send)
