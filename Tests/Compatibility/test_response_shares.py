@@ -13,6 +13,7 @@ from test_response_budget import ALL_KEYS, MB, USED, filled, unread
 
 # The default window of 64 KiB stops a response, which the buffers of its socket could otherwise take as a whole.
 SMALL_WINDOW = PREFACE + frame(SETTINGS, 0, 0, b"")
+CLOSED_WINDOW = PREFACE + frame(SETTINGS, 0, 0, b"\x00\x04\x00\x00\x00\x00")
 
 
 @contextlib.contextmanager
@@ -113,9 +114,8 @@ def test_unread_range_streams_with_short_chunks(value_size, next_key, connection
         for number in range(20):
             client.call("KV/Put", key=b"a%02d" % number, value=bytes(value_size))
         client.call("KV/Put", key=next_key)
-        closed_window = PREFACE + frame(SETTINGS, 0, 0, b"\x00\x04\x00\x00\x00\x00")
         for _ in range(connection_count):
-            stack.enter_context(unread(server, "/etcdserverpb.KV/RangeStream", "etcdserverpb.RangeRequest", {"key": b"a", "range_end": b"b"}, 100, "127.0.0.2", closed_window))
+            stack.enter_context(unread(server, "/etcdserverpb.KV/RangeStream", "etcdserverpb.RangeRequest", {"key": b"a", "range_end": b"b"}, 100, "127.0.0.2", CLOSED_WINDOW))
         wait_until_idle(server)
         assert server.memory("VmHWM") < 450 * MB, server.memory("VmHWM") // MB
 
@@ -129,3 +129,33 @@ def test_range_streams_that_wait_for_their_next_slice():
             stack.enter_context(unread(server, "/etcdserverpb.KV/RangeStream", "etcdserverpb.RangeRequest", {"key": b"a", "range_end": b"b"}, 100, "127.0.0.2", SMALL_WINDOW))
         wait_until_idle(server)
         assert server.memory("VmHWM") < 450 * MB, server.memory("VmHWM") // MB
+
+
+def test_unread_range_streams_that_are_complete():
+    """Each stream reads its second and last chunk ahead, and that chunk starts at a long key."""
+    with filled(MB, WITH_LITTLE_MEMORY) as (server, client, _), contextlib.ExitStack() as stack:
+        for number in range(10):
+            client.call("KV/Put", key=b"a%d" % number, value=bytes(2000))
+        client.call("KV/Put", key=b"a9" + bytes(MB))
+        client.call("KV/DeleteRange", key=b"a9" + bytes(MB))
+        for _ in range(12):
+            stack.enter_context(unread(server, "/etcdserverpb.KV/RangeStream", "etcdserverpb.RangeRequest", {"key": b"a", "range_end": b"b"}, 50, "127.0.0.2", CLOSED_WINDOW))
+            wait_until_idle(server)
+        assert server.memory("VmHWM") < 450 * MB, server.memory("VmHWM") // MB
+
+
+@pytest.mark.parametrize("method, value_sizes", [("Range", [1900] * 200), ("Txn", [1900] * 200), ("RangeStream", [2000] * 10 + [16_000] * 20)], ids=["ranges", "transactions", "streams"])
+def test_unread_responses_that_are_shorter_than_their_first_records_suggest(method, value_sizes):
+    """Memory that a response reserves and does not use is resident if an earlier list has written to it."""
+    with filled(1000, WITH_LITTLE_MEMORY) as (server, client, _), contextlib.ExitStack() as stack:
+        sizes = value_sizes + [0] * 2000
+        puts = [{"request_put": {"key": b"a%04d" % number, "value": bytes(size)}} for number, size in enumerate(sizes)]
+        for start in range(0, len(puts), 100):
+            client.call("KV/Txn", success=puts[start:start + 100])
+        request = {"key": b"a", "range_end": b"b"}
+        request_type, fields = ("TxnRequest", {"success": [{"request_range": request}]}) if method == "Txn" else ("RangeRequest", request)
+        for _ in range(200):
+            client.unary("/etcdserverpb.KV/Range", encode("etcdserverpb.RangeRequest", {**ALL_KEYS, "limit": 3500}), 60)
+            stack.enter_context(unread(server, f"/etcdserverpb.KV/{method}", f"etcdserverpb.{request_type}", fields, 1, "127.0.0.2", CLOSED_WINDOW))
+            time.sleep(0.01)
+        assert server.memory("VmHWM") < 300 * MB, server.memory("VmHWM") // MB

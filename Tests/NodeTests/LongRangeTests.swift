@@ -208,6 +208,30 @@ import Testing
         #expect(member.node.state.responses.usedByteCount >= 100_000)
     }
 
+    /// The first records suggest a response of 10 MB.
+    @Test(arguments: [false, true]) func aRangeKeepsLittleUnusedMemory(isStream: Bool) throws {
+        let member = try member {
+            $0.rangeSlice = RangeBudget(byteCount: 50_000, keyCount: 10_000)
+            $0.responses.lendingByteCount = .max
+        }
+        for number in 0..<3 { member.put("a \(number)", Bytes(repeating: 1, count: 100_000)) }
+        member.settle()
+        var request = RangeRequest()
+        (request.key, request.rangeEnd, request.serializable) = ([0], [0], true)
+        if isStream {
+            member.node.rangeStreams.open(request, member.token())
+        } else {
+            member.node.reads.range(request, member.token())
+        }
+        member.pump()
+        switch member.readJobs.popLast()?.run() {
+        case .rangeRead(let job, nil)?, .rangeChunkRead(let job, nil)?:
+            let buffer = job.range.cursor.body.copied
+            #expect(buffer.count > 300_000 && buffer.capacity <= 2 * buffer.count)
+        default: Issue.record("the job has not read a range")
+        }
+    }
+
     /// The short records raise the number of records per chunk.
     @Test func aChunkOfARangeStreamEndsBeforeItExceedsTheBudget() throws {
         let member = try member { $0.responses.maxByteCount = 60_000 }

@@ -23,8 +23,7 @@ package final class PinnedRange: RangeSource, @unchecked Sendable {
 
     /// Executes one slice. Returns true if the range is complete; `cursor.response` then has the response.
     package func step(budget: RangeBudget) throws(MVCCError) -> Bool {
-        cursor.reserveRemainingBytes()
-        return try advance(&cursor, budget: budget)
+        try advance(&cursor, budget: budget)
     }
 
     func withValue<Result>(bucketKey: Bytes, _ visit: (RawSpan) -> Result) throws(StoreError) -> Result? {

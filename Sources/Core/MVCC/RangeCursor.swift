@@ -27,7 +27,7 @@ package struct RangeCursor: ~Copyable, Sendable {
     let hasFilter: Bool
 
     var phase: Phase
-    /// The key at which the next slice continues.
+    /// The key at which the next slice continues; empty if the range is complete.
     var position: Bytes
     /// Number of keys in the range at the revision, regardless of limit and filters; nil if the read must count them.
     var totalCount: Int64?
@@ -140,11 +140,11 @@ package struct RangeCursor: ~Copyable, Sendable {
 
     /// Reserves memory for the rest of the response, estimated from the number of keys and the size of the records so
     /// far. Growing the buffer in small steps would copy a large response several times.
-    mutating func reserveRemainingBytes() {
+    package mutating func reserveRemainingBytes() {
         // A slice may exceed its budget by one record.
         let hasRoomForSlice = body.copied.capacity - body.copied.count > 2 * RangeBudget.slice.byteCount
         guard !hasRoomForSlice, let expectedByteCount = extrapolated(body.copied.count) else { return }
-        // Later records may be much shorter. Memory that is reserved but never written costs only address space.
+        // Later records may be much shorter. `finish` then frees the unused memory.
         let byteCount = min(expectedByteCount + expectedByteCount / 8, body.copied.count * Self.maxGrowthFactor)
         if byteCount > body.copied.capacity { body.copied.reserveCapacity(byteCount) }
     }
@@ -157,6 +157,9 @@ package struct RangeCursor: ~Copyable, Sendable {
         let hasMore = !request.countOnly && request.limit > 0 && matchedCount > request.limit
         if hasMore { body.copied.appendField(3, varint: 1) }
         if keyCount != 0 { body.copied.appendField(4, varint: UInt64(bitPattern: keyCount)) }
+        // A client can take any time to read the response, and only its length is charged.
+        body.freeUnusedMemory()
+        position = []
         phase = .done
     }
 
@@ -190,7 +193,7 @@ package struct RangeCursor: ~Copyable, Sendable {
     package var memoryByteCount: Int { body.memoryByteCount + candidates.memoryByteCount }
 
     /// Memory in bytes of the key at which the read continues. It is not a part of `memoryByteCount`.
-    package var positionByteCount: Int { isDone ? 0 : position.count }
+    package var positionByteCount: Int { position.count }
 
     /// Removes and returns the response part added since the last call. It consists of encoded records and, once the
     /// range is complete, the fields after them. Used to send the response in chunks.

@@ -56,6 +56,13 @@ package struct SplicedBytes: Sendable {
         lentByteCount += bytes.count
     }
 
+    /// Frees reserved memory if there is more of it than growth by doubling leaves. It is resident if the C library
+    /// has reused freed memory for it.
+    package mutating func freeUnusedMemory() {
+        guard copied.capacity - copied.count > max(copied.count, Self.minKeptByteCount) else { return }
+        copied = unsafe Bytes(copying: copied.span.bytes)
+    }
+
     /// Visits the parts in order. Their addresses are valid as long as the string exists unchanged.
     package func forEachPart(_ visit: (UnsafeRawBufferPointer) -> Void) {
         unsafe copied.withUnsafeBytes { copied in

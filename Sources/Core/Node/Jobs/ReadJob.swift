@@ -60,8 +60,8 @@ package struct RangeJob: Sendable {
     let slice: RangeBudget
     /// Start time of the range, by the stopwatch of `NodeMeasurements`.
     var start: UInt64 = 0
-    /// Number of records in the response at which the job ends early.
-    var maxRecordCount = Int.max
+    /// Number of records in the response at which a stream's chunk ends; nil for a unary range.
+    var maxRecordCount: Int?
 
     /// Approximate maximum of the bytes that the job adds to the response.
     var maxByteCount: Int { Self.sliceCount * slice.byteCount }
@@ -71,7 +71,12 @@ package struct RangeJob: Sendable {
         do throws(MVCCError) {
             var budget = slice
             for _ in 0..<Self.sliceCount {
-                budget.recordCount = maxRecordCount - Int(range.cursor.recordCount)
+                // A stream reserves nothing, because thousands can wait with a part of their chunks.
+                if let maxRecordCount {
+                    budget.recordCount = maxRecordCount - Int(range.cursor.recordCount)
+                } else {
+                    range.cursor.reserveRemainingBytes()
+                }
                 guard budget.recordCount > 0, try !range.step(budget: budget) else { break }
             }
             return nil
