@@ -1,5 +1,6 @@
 """Tests `gateway start` in front of a cluster, with the stock etcdctl, members that stop and return, and etcd's command lines."""
 import re
+import resource
 import select
 import socket
 import subprocess
@@ -12,6 +13,8 @@ from test_discovery import DOMAIN, name_server
 
 
 class Gateway:
+    cpu_seconds = Server.cpu_seconds
+
     def __init__(self, *flags):
         self.port = free_port()
         self.log = tempfile.NamedTemporaryFile(prefix="martlet-gateway-")
@@ -55,6 +58,19 @@ def test_forwarding():
             first.start()
             back = gateway.wait("activated")
             check("a restarted member receives connections again", back and back["address"] == first.endpoint, back)
+
+
+def test_a_client_waits_while_the_gateway_has_no_descriptors():
+    with Server() as server, Gateway(f"--endpoints={server.endpoint}") as gateway:
+        limits = resource.prlimit(gateway.process.pid, resource.RLIMIT_NOFILE)
+        resource.prlimit(gateway.process.pid, resource.RLIMIT_NOFILE, (0, limits[1]))
+        with socket.create_connection(("127.0.0.1", gateway.port), timeout=10) as client:
+            client.sendall(b"GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n")
+            before = gateway.cpu_seconds()
+            time.sleep(2)
+            assert gateway.cpu_seconds() - before < 0.2
+            resource.prlimit(gateway.process.pid, resource.RLIMIT_NOFILE, limits)
+            assert client.recv(100).startswith(b"HTTP/1.1 200")
 
 
 def test_discovery_with_tls():

@@ -47,6 +47,9 @@ package final class Gateway: Sendable {
         let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.backlog, value: 4096)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+            .serverChannelInitializer { listener in
+                listener.pipeline.addHandler(AcceptPause())
+            }
             .childChannelOption(.autoRead, value: false)
             .childChannelOption(.socketOption(.so_keepalive), value: 1)
             .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPIDLE)), value: Self.keepaliveSeconds)
@@ -136,6 +139,21 @@ package final class Gateway: Sendable {
     private static func reason(_ error: any Error) -> String {
         let failure = (error as? NIOConnectionError)?.connectionErrors.first?.error ?? error
         return "\(failure)"
+    }
+}
+
+/// Pauses a listener that cannot accept a connection, usually for lack of descriptors. It stays readable meanwhile.
+///
+/// SwiftNIO's `AcceptBackoffHandler` delays only the next read, and a failed one is still pending.
+private final class AcceptPause: ChannelInboundHandler, Sendable {
+    typealias InboundIn = any Channel
+
+    private static let duration = TimeAmount.milliseconds(50)
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        let listener = context.channel
+        _ = listener.setOption(.autoRead, value: false)
+        listener.eventLoop.scheduleTask(in: Self.duration) { _ = listener.setOption(.autoRead, value: true) }
     }
 }
 
