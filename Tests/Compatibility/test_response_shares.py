@@ -159,3 +159,16 @@ def test_unread_responses_that_are_shorter_than_their_first_records_suggest(meth
             stack.enter_context(unread(server, f"/etcdserverpb.KV/{method}", f"etcdserverpb.{request_type}", fields, 1, "127.0.0.2", CLOSED_WINDOW))
             time.sleep(0.01)
         assert server.memory("VmHWM") < 300 * MB, server.memory("VmHWM") // MB
+
+
+@pytest.mark.parametrize("method", ["Range", "Txn"])
+def test_unread_responses_keep_no_other_recent_writes(method):
+    """Each response has lent records, and its view begins behind 6 MB of uncommitted writes."""
+    with filled(MB, WITH_LITTLE_MEMORY) as (server, client, _), contextlib.ExitStack() as stack:
+        client.call("KV/Txn", success=[{"request_put": {"key": b"a%02d" % number, "value": bytes(30_000)}} for number in range(20)])
+        request = {"key": b"a", "range_end": b"b", "serializable": True}
+        request_type, fields = ("TxnRequest", {"success": [{"request_range": request}]}) if method == "Txn" else ("RangeRequest", request)
+        for _ in range(60):
+            client.call("KV/Txn", success=[{"request_put": {"key": b"k%06d" % number, "ignore_value": True}} for number in range(2, 8)])
+            stack.enter_context(unread(server, f"/etcdserverpb.KV/{method}", f"etcdserverpb.{request_type}", fields, 1, "127.0.0.2", CLOSED_WINDOW))
+        assert server.memory() < 300 * MB, server.memory() // MB

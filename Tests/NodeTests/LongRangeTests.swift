@@ -433,6 +433,35 @@ import Testing
         #expect(member.node.store.openViewCount == viewCount && member.node.responses.usedByteCount == 0)
     }
 
+    @Test func anUnreadResponseKeepsOnlyItsOwnRecordsOfTheTables() throws {
+        let member = try member { $0.responses.lendingByteCount = 10_000 }
+        member.unsent = []
+        member.put("long", Bytes(repeating: 1, count: 50_000))
+        member.put("other", Bytes(repeating: 2, count: 500_000))
+        member.settle()
+        _ = list(member) { $0.rangeEnd = Bytes(text: "m") }
+        member.settle()
+        member.commit()
+        let body = try #require(member.unsent?.first).response.body
+        #expect(body.lentByteCount > 50_000 && !member.node.responses.keepsTables)
+        #expect(member.node.responses.usedByteCount == body.memoryByteCount + body.lentByteCount)
+        #expect(try RangeResponse(decoding: body.joined()).kvs.last?.value == Bytes(repeating: 1, count: 50_000))
+    }
+
+    @Test(arguments: [1000, 100_000]) func aWaitingRangeKeepsItsViewOnlyWithShortTables(byteCount: Int) throws {
+        let member = try member { $0.responses.maxByteCount = 64 * 50_000 }
+        member.put("other", Bytes(repeating: 2, count: byteCount))
+        member.settle()
+        let viewCount = member.node.store.openViewCount
+        let token = list(member)
+        guard case .range(let job)? = member.readJobs.popLast() else { throw EtcdError.compacted }
+        member.node.longRanges.read(job, nil)
+        #expect(member.node.store.openViewCount == viewCount + (byteCount < 50_000 ? 1 : 0))
+        member.pump()
+        member.settle()
+        #expect(try member.rangeResponse(to: token).kvs.count == Self.keyCount + 1)
+    }
+
     @Test func aResponseWithLentRecordsIsDiscardedAfterFiveMinutes() throws {
         let member = try member { $0.responses.lendingByteCount = 1 }
         member.unsent = []

@@ -220,6 +220,8 @@
     case executedWritesRejected
     /// The view of a response with lent records is released before the response is sent.
     case lentViewsReleasedEarly
+    /// The view of a response with lent records keeps the memory tables until the response is sent.
+    case lentViewsKeepTables
     /// The gateway does not report that a connection has accepted a message, so the stream stalls.
     case gatewayStreamsStall
     /// A front end's transport never resumes a stream that was paused.

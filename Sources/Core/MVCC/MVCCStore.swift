@@ -62,7 +62,7 @@ package final class MVCCStore: RangeSource {
     }
 
     /// The next commit may overwrite a record of the current store.
-    func lend(_ record: RawSpan, to cursor: inout RangeCursor) -> Bool { false }
+    func lend(_ record: RawSpan, of change: KeyChange, to cursor: inout RangeCursor) -> Bool { false }
 
     /// Verifies the checksums of an indexed record again. Required before its contents are copied or decide a compare,
     /// because the resulting write has a valid checksum.

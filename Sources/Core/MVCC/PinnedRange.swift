@@ -30,7 +30,9 @@ package final class PinnedRange: RangeSource, @unchecked Sendable {
         try records.withRecord(key: bucketKey, visit)
     }
 
-    func lend(_ record: RawSpan, to cursor: inout RangeCursor) -> Bool { lender.lend(record, to: &cursor) }
+    func lend(_ record: RawSpan, of change: KeyChange, to cursor: inout RangeCursor) -> Bool {
+        lender.lend(record, of: change, in: records, to: &cursor)
+    }
 }
 
 /// Lends the long records of a pinned view to a response, which is then valid only until the view is released.
@@ -43,8 +45,11 @@ package struct RecordLender {
     package private(set) var touchedSum: UInt8 = 0
 
     /// Returns false if the record must be copied.
-    mutating func lend(_ record: RawSpan, to cursor: inout RangeCursor) -> Bool {
+    mutating func lend(
+        _ record: RawSpan, of change: KeyChange, in records: RecordReader, to cursor: inout RangeCursor
+    ) -> Bool {
         guard record.byteCount >= minByteCount, !cursor.request.keysOnly else { return false }
+        records.keepRecord(key: change.bucketKey)
         unsafe record.withUnsafeBytes { bytes in
             // Accesses each page, so that this thread waits for the disk instead of the thread that sends the response.
             for offset in stride(from: bytes.count - 1, through: 0, by: -Self.pageByteCount) {

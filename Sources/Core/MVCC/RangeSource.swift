@@ -12,7 +12,7 @@ protocol RangeSource: AnyObject {
     func withValue<Result>(bucketKey: Bytes, _ visit: (RawSpan) -> Result) throws(StoreError) -> Result?
 
     /// Appends a record from `withValue` to a response without copying it. Returns false if it must be copied.
-    func lend(_ record: RawSpan, to cursor: inout RangeCursor) -> Bool
+    func lend(_ record: RawSpan, of change: KeyChange, to cursor: inout RangeCursor) -> Bool
 }
 
 extension RangeSource {
@@ -197,9 +197,10 @@ extension RangeSource {
         budget.readRecord()
         budget.addRecord()
         let keepsLease = settings.keysOnlyIncludesLease
-        guard try withRecord(change, { lend($0, to: &cursor) || cursor.append($0, keepsLease: keepsLease) }) else {
-            throw .store(.corrupt("the record of revision \(change.revision) is not a KeyValue"))
+        let isValid = try withRecord(change) {
+            lend($0, of: change, to: &cursor) || cursor.append($0, keepsLease: keepsLease)
         }
+        guard isValid else { throw .store(.corrupt("the record of revision \(change.revision) is not a KeyValue")) }
     }
 }
 

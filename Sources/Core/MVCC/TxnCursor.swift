@@ -112,7 +112,9 @@ package final class PinnedTxn: RangeSource, @unchecked Sendable {
         try records.withRecord(key: bucketKey, visit)
     }
 
-    func lend(_ record: RawSpan, to cursor: inout RangeCursor) -> Bool { lender.lend(record, to: &cursor) }
+    func lend(_ record: RawSpan, of change: KeyChange, to cursor: inout RangeCursor) -> Bool {
+        lender.lend(record, of: change, in: records, to: &cursor)
+    }
 }
 
 /// Transactions that contain only ranges (etcd v3.6 `server/etcdserver/txn/txn.go`).

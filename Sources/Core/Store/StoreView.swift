@@ -115,8 +115,12 @@ package struct StoreView: Sendable {
 
 /// Reads single records from an immutable view of the `key` bucket. Only one thread at a time may use it.
 package final class RecordReader {
-    let view: StoreView
+    private(set) var view: StoreView
     private let reader: BucketReader
+    /// The records from the tables that outlive them, by their keys.
+    private var kept: [Bytes: Bytes] = [:]
+    /// Total length of the kept records in bytes.
+    package private(set) var keptByteCount = 0
 
     init(_ view: StoreView) {
         self.view = view
@@ -129,6 +133,18 @@ package final class RecordReader {
     package func withRecord<Result>(key: Bytes, _ visit: (RawSpan) -> Result) throws(StoreError) -> Result? {
         try view.tables.withRecord(key: key, reader, visit)
     }
+
+    /// Estimated memory in bytes of the view's tables. After their commit, only views keep them.
+    package var tableByteCount: Int { view.tables.reduce(0) { $0 + $1.byteCount } }
+
+    /// Keeps the memory of a record valid until the reader is released, even after `releaseTables`.
+    package func keepRecord(key: Bytes) {
+        guard case let record?? = view.tables.change(.key, of: key) else { return }
+        if kept.updateValue(record, forKey: key) == nil { keptByteCount += record.count }
+    }
+
+    /// Releases the tables, but not the pages of the file. No record may be read afterwards.
+    package func releaseTables() { view.tables = [] }
 }
 
 /// The store's file in the state of one commit. It can be read as a separate file while writes continue. Clients save

@@ -34,6 +34,8 @@ package final class LongRanges: Component {
 
     /// Maximum number of ranges that keep their views while they wait after their first job.
     private static let maxPinnedCount = 16
+    /// Ratio of the budget to the memory tables that each of these views may keep. Together, they keep a quarter of it.
+    private static let tableDivisor = 4 * maxPinnedCount
     /// Limit in bytes of the requests in each queue. `Admission` underestimates ranges with filters or of deleted keys,
     /// which could otherwise take the capacity of the small ranges.
     private static let maxWaitingByteCount = 16 << 20
@@ -160,7 +162,8 @@ package final class LongRanges: Component {
     }
 
     private func wait(_ read: Read, _ job: RangeJob) {
-        let keepsView = waitingLarge.count < Self.maxPinnedCount || Canary.waitingRangesKeepViews.isChosen
+        let isCheap = job.range.records.tableByteCount <= state.settings.responses.maxByteCount / Self.tableDivisor
+        let keepsView = isCheap && waitingLarge.count < Self.maxPinnedCount || Canary.waitingRangesKeepViews.isChosen
         let next = LargeRead(
             read: read, byteCount: job.range.cursor.expectedMemoryByteCount, job: keepsView ? job : nil)
         if !keepsView {

@@ -27,7 +27,7 @@ package final class ResponseBudget: Component {
         case ranges, transactions
     }
 
-    /// The length of a response, and the memory that it needs without its lent records, in bytes.
+    /// The length of a response, and the memory that it needs without the records that the file lends, in bytes.
     struct Size {
         let byteCount: Int
         let memoryByteCount: Int
@@ -121,6 +121,9 @@ package final class ResponseBudget: Component {
 
     /// The memory of all reservations and charges in bytes.
     package var usedByteCount: Int { total.usedByteCount }
+
+    /// Whether an unsent response keeps tables of the store, which are not charged.
+    package var keepsTables: Bool { charges.values.contains { $0.view?.tableByteCount ?? 0 > 0 } }
 
     /// The memory in bytes that is unused or replaceable.
     private var freeByteCount: Int { settings.maxByteCount - total.protectedByteCount }
@@ -261,7 +264,10 @@ package final class ResponseBudget: Component {
             return state.respond(token, .success(EncodedResponse(revision: outline.revision, body: body.joined())))
         }
         do throws(EtcdError) {
-            let size = Size(byteCount: body.count, memoryByteCount: body.memoryByteCount, recordCount: recordCount)
+            // The tables contain the recent writes of all clients.
+            if !Canary.lentViewsKeepTables.isChosen { view?.releaseTables() }
+            let memory = body.memoryByteCount + (view?.keptByteCount ?? 0)
+            let size = Size(byteCount: body.count, memoryByteCount: memory, recordCount: recordCount)
             let keepsView = body.lentByteCount > 0 && !Canary.lentViewsReleasedEarly.isChosen
             let id = charge(
                 try admit(size, token, pace: pace), length: body.count, token, .responses, pace: pace,

@@ -124,7 +124,7 @@ package struct CanaryHunt: Sendable {
             case .shortChunksReadAhead, .chunksOfJobsUncharged: Self(.overload, 5, "front-ends=1,rounds=100")
             case .proposalsExceedLimit: Self(.overload, 3, "proposal-bytes=20000,capacity-bytes=400000,rounds=100")
             case .waitingLocksExceedLimit, .alarmKeepsAllRequests: Self(.overload, 5, Self.manyLocks)
-            case .rangesIgnoreTurns, .waitingRangesKeepViews: Self(.overload, 5, Self.manyLists)
+            case .rangesIgnoreTurns, .waitingRangesKeepViews, .lentViewsKeepTables: Self(.overload, 5, Self.manyLists)
             case .responsesIgnoreShares, .streamsIgnoreShares: Self(.overload, 2, "rounds=1")
             case .gatewayStreamsStall: Self(.member, 60)
             case .frontEndsStayPaused: Self(.cluster, 10, "front-ends=2,watches=3")

@@ -51,6 +51,7 @@ extension SimulatedMember {
     func checkUnreadMessages() throws(SimulationFailure) {
         try transport.unread.check(maxByteCount: settings.responses.maxByteCount)
         try checkRangeStreams()
+        if node.responses.keepsTables { throw SimulationFailure("an unread response keeps tables outside the budget") }
         guard node.watches.isWithinLimits else { throw SimulationFailure("events from history exceed their limit") }
     }
 
