@@ -3,6 +3,7 @@ import contextlib
 import os
 import shutil
 import socket
+import subprocess
 import tempfile
 
 import pytest
@@ -10,7 +11,7 @@ import pytest
 from support.certificates import Authority, credentials
 from support.checks import check
 from support.http2 import SETTINGS, frame
-from support.names import name_server, without_system_authorities
+from support.names import name_server, system_file, without_system_authorities
 from support.servers import ETCD, RELEASES, SERVER, Client, Server, etcd_program, free_port, is_since, wait_until
 
 DOMAIN = "cluster.test"
@@ -75,6 +76,35 @@ def test_srv_records():
         check("three members find each other by SRV records", found == [["m1", "m2", "m3"]] * 3, found)
         for server in blue:
             server.stop()
+
+
+def single_member():
+    """Returns a member that uses SRV records, and these records."""
+    port = free_port()
+    member = DiscoveredMember("m1", f"http://m1.{DOMAIN}:{port}", ["--discovery-srv", DOMAIN], listen=f"http://127.0.0.1:{port}")
+    return member, [f"--srv-host=_etcd-server._tcp.{DOMAIN},m1.{DOMAIN},{port},1,1", f"--host-record=m1.{DOMAIN},127.0.0.1", f"--local=/{DOMAIN}/"]
+
+
+def test_long_dns_responses_need_no_tcp():
+    """A network policy often permits only UDP. The 41 addresses of the member need 700 bytes."""
+    member, records = single_member()
+    records += [f"--host-record=m1.{DOMAIN},127.0.5.{number}" for number in range(1, 41)]
+    rules = "table inet dns { chain input { type filter hook input priority 0; tcp dport 53 reject with tcp reset; }; }"
+    with name_server(records), contextlib.closing(member), contextlib.ExitStack() as stack:
+        subprocess.run(["nft", "-f", "-"], input=rules, text=True, check=True)
+        stack.callback(subprocess.run, ["nft", "delete table inet dns"], check=True)
+        assert names(member.start()) == ["m1"]
+
+
+def test_a_start_repeats_a_query_over_tcp_that_has_no_response():
+    member, records = single_member()
+    with system_file("/etc/resolv.conf", "nameserver 127.0.0.1\noptions use-vc\n"), contextlib.closing(member):
+        with socket.create_server(("127.0.0.1", 53)) as listener:
+            listener.settimeout(20)
+            member.launch()
+            silent, _ = listener.accept()
+        with silent, name_server(records):
+            assert names(member.wait()) == ["m1"]
 
 
 def test_discovery_service():

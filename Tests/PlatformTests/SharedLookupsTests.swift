@@ -29,6 +29,20 @@ import Testing
         #expect(log.results.withLock { $0.compactMap(\.self).sorted() } == [1, 1, 1, 2] && startCount == 2)
     }
 
+    @Test(arguments: [1, Int.max]) func aWaitEndsWithARepetitionOrItsDeadline(blockedCount: Int) {
+        let lookups = SharedLookups<Int, Int>(maxThreadCount: 2, maxWaiterCount: 1, patienceNanoseconds: 1_000_000)
+        let log = Log()
+        defer { log.isReleased.store(true, ordering: .relaxed) }
+        let result = lookups.wait(0, nanoseconds: blockedCount == 1 ? 60_000_000_000 : 20_000_000) {
+            let attempt = log.startCount.add(1, ordering: .relaxed).newValue
+            while attempt <= blockedCount, !log.isReleased.load(ordering: .relaxed) {
+                Pause.sleep(nanoseconds: 1_000_000)
+            }
+            return attempt
+        }
+        #expect(blockedCount == 1 ? result ?? 0 > 1 : result == nil)
+    }
+
     @Test func aFurtherThreadCompletesAnOverdueLookup() {
         let lookups = SharedLookups<Int, Int>(maxThreadCount: 2, maxWaiterCount: 1, patienceNanoseconds: 1_000_000)
         let log = Log()

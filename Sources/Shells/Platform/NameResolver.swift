@@ -16,11 +16,23 @@ package enum NameResolver {
 
     /// Number of the PTR record type.
     private static let pointerRecordType: Int32 = 12
+    /// Maximum duration of a lookup. The default timeouts of three name servers fit for four search domains.
+    private static let maxWaitNanoseconds: UInt64 = 120_000_000_000
 
     /// Looks up the SRV records of a service, such as `_etcd-server._tcp.example.com`. Blocks until the response
-    /// arrives or the timeout in resolv.conf expires.
+    /// arrives or the timeouts in resolv.conf expire, and for at most two minutes.
     package static func services(_ name: String) throws(Failure) -> [ServiceRecord] {
-        try searching(name, systemServices)
+        try waiting(for: name) { () throws(Failure) in try searching(name, systemServices) }
+    }
+
+    /// Runs a lookup on other threads, and waits for it. The C library has no timeout for queries over TCP.
+    private static func waiting<Found: Sendable>(
+        for name: String, _ lookUp: @escaping @Sendable () throws(Failure) -> Found
+    ) throws(Failure) -> Found {
+        let attempts = SharedLookups<String, Result<Found, Failure>>(maxThreadCount: .max, maxWaiterCount: 1)
+        guard let result = attempts.wait(name, nanoseconds: maxWaitNanoseconds, lookup: { Result(catching: lookUp) })
+        else { throw Failure("lookup \(name): i/o timeout") }
+        return try result.get()
     }
 
     private static func systemServices(_ name: String) throws(Failure) -> [ServiceRecord] {
@@ -57,9 +69,15 @@ package enum NameResolver {
     }
 
     /// Returns all numeric addresses of a host, in the system's order. Blocks like `services`.
+    package static func addresses(of host: String) throws(Failure) -> [String] {
+        if HostAddress.isNumeric(host) { return try findAddresses(of: host) }
+        return try waiting(for: host) { () throws(Failure) in try findAddresses(of: host) }
+    }
+
+    /// Returns the same as `addresses`, but can block forever.
     ///
     /// The C library finds fewer names than Go. It ignores lines of /etc/hosts.
-    package static func addresses(of host: String) throws(Failure) -> [String] {
+    private static func findAddresses(of host: String) throws(Failure) -> [String] {
         let listed = HostAddress.sortedByPreference(listedAddresses(of: host))
         if !listed.isEmpty, !prefersNameServer { return listed }
         do {
@@ -135,7 +153,7 @@ package enum NameResolver {
         name.hasSuffix(".") ? String(name.dropLast()) : name
     }
 
-    /// Returns all host names of a numeric address, without final dots. Blocks like `services`.
+    /// Returns all host names of a numeric address, without final dots. Can block forever (`SharedLookups`).
     ///
     /// As in Go 1.26 (`net/dnsclient_unix.go`, `goLookupPTR`), these are the names and aliases in /etc/hosts, or else
     /// all PTR records. `getnameinfo` would return only the first name.
@@ -157,12 +175,12 @@ package enum NameResolver {
         return name.utf8.count <= 253 && labels.allSatisfy(isValid) && !labels.joined().allSatisfy(\.isNumber)
     }
 
-    /// Returns true if a numeric address is one of a host's addresses.
+    /// Returns true if a numeric address is one of a host's addresses. Blocks like `names`.
     package static func host(_ host: String, hasAddress address: String) -> Bool {
         // Unlike Go, the C library ends a name at a zero byte, and regards names such as `127.1` as addresses.
         var number = in_addr()
         guard !host.utf8.contains(0), HostAddress.isNumeric(host) || (unsafe inet_aton(host, &number)) == 0,
-            let bytes = HostAddress.bytes(address), let found = try? addresses(of: host)
+            let bytes = HostAddress.bytes(address), let found = try? findAddresses(of: host)
         else { return false }
         return found.contains { HostAddress.bytes($0) == bytes }
     }
@@ -210,7 +228,7 @@ extension NameResolver {
     /// - Parameter completion: Called on any thread.
     package static func lookUp(_ host: String, completion: @escaping @Sendable (Result<[String], Failure>) -> Void) {
         lookups.run(host) {
-            Result { () throws(Failure) in try addresses(of: host) }
+            Result { () throws(Failure) in try findAddresses(of: host) }
         } completion: { result in
             completion(result ?? .failure(Failure("lookup \(host): no thread is available")))
         }
@@ -289,6 +307,26 @@ package final class SharedLookups<Key: Hashable & Sendable, Value: Sendable>: Se
         case .joined: break
         case .rejected: completion(nil)
         }
+    }
+
+    /// Runs a lookup, repeats it whenever it is overdue, and returns the first result; nil if there is none in time.
+    package func wait(_ key: Key, nanoseconds: UInt64, lookup: @escaping @Sendable () -> Value) -> Value? {
+        let (clock, monitor) = (RealClock(), Monitor())
+        let result = Mutex<Value?>(nil)
+        let deadline = clock.monotonicNanoseconds() + nanoseconds
+        while clock.monotonicNanoseconds() < deadline {
+            run(key, lookup: lookup) { value in
+                guard let value else { return }
+                monitor.withLock { result.withLock { $0 = value } }
+                monitor.signal()
+            }
+            let next = min(deadline, clock.monotonicNanoseconds() + patienceNanoseconds)
+            monitor.withLock {
+                if result.withLock({ $0 == nil }) { monitor.wait(until: next) }
+            }
+            if let value = result.withLock({ $0 }) { return value }
+        }
+        return nil
     }
 
     private func admit(_ key: Key, _ completion: @escaping Completion, _ state: inout State) -> Admission {
