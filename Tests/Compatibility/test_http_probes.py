@@ -96,6 +96,7 @@ def listeners(binary):
             "every client URL": [get(where, "/health", "a.b:7")[0] for where in (port, more)],
             "a Unix socket": over_socket_file(path),
             "an unknown host": get(port, "/health", "evil.test"),
+            "a URL with a user": get(port, "http://user@a.b/health", "evil.test")[0],
             "a known origin": get(port, "/health", "a.b", Origin="http://x.test:1")[:2],
             "an unknown origin": get(port, "/health", "a.b", Origin="http://y.test")[:2],
             "OPTIONS from an unknown origin": get(port, "/nonsense", "a.b", "OPTIONS", Origin="http://y.test"),

@@ -28,6 +28,11 @@ import Testing
         #expect(try #require(HTTPRequest(method: "GET", target: target)).canonicalTarget == expected)
     }
 
+    @Test(arguments: ["http://b:1", "http://b:1/a@c", "http://b:1?a@c", "http://user@b:1/", "http://a:p@c@b:1/"])
+    func theHostOfAURLExcludesItsUser(target: String) throws {
+        #expect(try #require(HTTPRequest(method: "GET", target: target)).targetHost == "b:1")
+    }
+
     @Test func invalidUTF8IsReplaced() {
         #expect(path("/%ff%00version") == "/\u{fffd}\0version")
     }

@@ -33,9 +33,10 @@ package struct HTTPRequest: Hashable, Sendable {
         let start = String(decoding: rest.prefix(8), as: UTF8.self).lowercased()
         if let scheme = ["http://", "https://"].first(where: { start.hasPrefix($0) }) {
             rest = rest.dropFirst(scheme.count)
-            let host = rest.prefix { $0 != Self.slash && $0 != UInt8(ascii: "?") }
-            targetHost = Bytes(host).text
-            rest = rest.dropFirst(host.count)
+            let authority = rest.prefix { $0 != Self.slash && $0 != UInt8(ascii: "?") }
+            let hostStart = authority.lastIndex(of: UInt8(ascii: "@")).map { $0 + 1 } ?? authority.startIndex
+            targetHost = Bytes(authority[hostStart...]).text
+            rest = rest.dropFirst(authority.count)
             if rest.first != Self.slash { rest = [Self.slash] + rest }
         }
         let escapedPath = rest.prefix { $0 != UInt8(ascii: "?") }
