@@ -96,6 +96,18 @@ def test_long_dns_responses_need_no_tcp():
         assert names(member.start()) == ["m1"]
 
 
+@pytest.mark.parametrize("settings, record_count", [("netedns0=1", 1), ("gctrace=0,netedns0=0", 0)])
+def test_godebug_disables_edns(settings, record_count):
+    """Some name servers drop queries with the additional record of EDNS(0)."""
+    member, _ = single_member()
+    member.command = ["env", f"GODEBUG={settings}", *member.command]
+    with system_file("/etc/resolv.conf", "nameserver 127.0.0.1\n"), contextlib.closing(member), socket.socket(type=socket.SOCK_DGRAM) as listener:
+        listener.bind(("127.0.0.1", 53))
+        listener.settimeout(20)
+        member.launch()
+        assert int.from_bytes(listener.recv(512)[10:12], "big") == record_count
+
+
 def test_a_start_repeats_a_query_over_tcp_that_has_no_response():
     member, records = single_member()
     with system_file("/etc/resolv.conf", "nameserver 127.0.0.1\noptions use-vc\n"), contextlib.closing(member):
