@@ -370,6 +370,25 @@ def test_event_behind_large_responses(port: str, connect: Connect) -> None:
         check(f"{port}: all ranges are complete", not incomplete, incomplete[:1])
 
 
+@pytest.mark.parametrize("method", ["Range", "Watch"])
+def test_event_behind_many_responses(method: str, certificates: Certificates) -> None:
+    """Each of 300 responses of 300 kB may delay the event only by a short turn. Renewals of leases would otherwise be late."""
+    with SecureServer(certificates) as server, HTTP2Client(server.plain) as other, \
+            HTTP2Client(server.plain, window=16 << 20, receive_buffer=1 << 16) as client:
+        watch, witness = start_watch(client, b"urgent"), start_watch(other, b"urgent")
+        calls = [start_watch(client, b"large") for _ in range(300 if method == "Watch" else 0)]
+        assert other.call("KV/Put", key=b"large", value=bytes(300_000)).grpc_status == OK
+        calls = calls or [client.start_call(RANGE, ends=True, key=b"large") for _ in range(300)]
+        time.sleep(1)  # the client does not read, so the responses accumulate in the server
+        other.call("KV/Put", key=b"urgent")
+        assert other.wait(lambda: len(witness.messages(WATCH)) == 2), witness
+        time.sleep(0.5)  # the server queues the event for the other watch as well
+        assert client.wait(lambda: len(watch.messages(WATCH)) == 2), (watch, client)
+        note(f"the event follows {watch.position / 1e6:.1f} MB")
+        check("the event follows at most 16 of 90 MB", watch.position <= 16_000_000, f"{watch.position:,} bytes")
+        check("all responses are complete", client.wait(lambda: all(len(call.body) > 300_000 for call in calls)), client)
+
+
 def test_many_watches_of_the_gateway(connect: Connect) -> None:
     """--max-concurrent-streams is unlimited by default, and Go's server limits no rate of resets."""
     request = b'{"create_request":{"key":"dW51c2Vk"}}'

@@ -148,7 +148,7 @@ private final class FilteredConnection {
     @discardableResult
     private func grantOutput() -> Bool {
         let canGrant = filter.canGrantOutput
-        filter.grantOutput()
+        filter.grantOutput(now: now)
         assertAlways(canGrant != (context.grpcInput.isEmpty && context.httpInput.isEmpty), "a grant is not predicted")
         deliver()
         return canGrant

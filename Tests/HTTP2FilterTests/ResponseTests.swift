@@ -61,7 +61,7 @@ import Testing
         harness.connect(.grpc, stream: 1)
         harness.send(.reset(1, .cancel))
         harness.forward(from: .grpc, .headers(1, status), .data(1, Bytes(repeating: 0, count: 65_535)))
-        harness.filter.grantOutput()
+        harness.filter.grantOutput(now: harness.now)
         #expect(harness.takeInput(.grpc) == [.reset(1, .cancel), .windowUpdate(0, 65_535)])
         #expect(harness.takeOutput().isEmpty && harness.filter.usedByteCount == 0)
     }
@@ -73,11 +73,60 @@ import Testing
         #expect(!harness.filter.canGrantOutput)
         harness.send(.windowUpdate(0, 300))
         #expect(harness.filter.canGrantOutput)
-        harness.filter.grantOutput()
+        harness.filter.grantOutput(now: harness.now)
         harness.send(.windowUpdate(0, 1 << 20))
-        harness.filter.grantOutput()
+        harness.filter.grantOutput(now: harness.now)
         #expect(harness.takeInput(.grpc) == [.windowUpdate(0, 300), .windowUpdate(0, 700)])
         #expect(!harness.filter.canGrantOutput)
+    }
+
+    /// Opens streams, and lets each of the first ones use up a chunk. Returns the size of the next chunk.
+    ///
+    /// - Parameters:
+    ///   - milliseconds: Time in which the client takes a chunk.
+    ///   - endsTurn: True to give the last byte of each chunk to the last stream.
+    private func chunk(
+        _ harness: Harness, streamCount: Int, turnCount: Int, milliseconds: UInt64 = 100, endsTurn: Bool = false
+    ) -> Int {
+        let streams = (0..<UInt32(streamCount)).map { 2 * $0 + 1 }
+        harness.connect(.grpc, stream: 1, ends: true)
+        for stream in streams.dropFirst() { harness.send(.headers(stream, call(), ends: true)) }
+        harness.send(.windowUpdate(0, 1 << 30))
+        var window = HTTP2.defaultWindowByteCount
+        for stream in streams.prefix(turnCount) {
+            harness.forward(from: .grpc, .data(stream, Bytes(repeating: 0, count: window - 1)))
+            harness.forward(from: .grpc, .data(endsTurn ? streams[streamCount - 1] : stream, [0]))
+            _ = harness.takeInput(.grpc)
+            harness.now += milliseconds * 1_000_000
+            harness.filter.grantOutput(now: harness.now)
+            window = harness.context.grpcInput.suffix(4).reduce(0) { $0 << 8 | Int($1) }
+        }
+        return window
+    }
+
+    @Test(arguments: [(100, 4, 256), (100, 8, 128), (100, 64, 16), (100, 100, 16), (1024, 100, 32)])
+    func chunksShrinkWhileLargeResponsesWait(streamCount: Int, turnCount: Int, kibibytes: Int) {
+        #expect(chunk(Harness(), streamCount: streamCount, turnCount: turnCount) == kibibytes << 10)
+    }
+
+    /// The client takes 250 chunks in the time of a round.
+    @Test(arguments: [(250, 256), (400, 160)])
+    func chunksShrinkLessForAFastClient(turnCount: Int, kibibytes: Int) {
+        #expect(chunk(Harness(), streamCount: 500, turnCount: turnCount, milliseconds: 1) == kibibytes << 10)
+    }
+
+    @Test func shortResponsesDoNotShrinkChunks() {
+        #expect(chunk(Harness(), streamCount: 100, turnCount: 64, endsTurn: true) == 256 << 10)
+    }
+
+    @Test func chunksGrowWhenStreamsEndOrHaveSentEverything() {
+        let harness = Harness()
+        #expect(chunk(harness, streamCount: 8, turnCount: 8) == 128 << 10)
+        harness.send(.reset(1, .cancel), .reset(3, .cancel))
+        harness.forward(from: .grpc, .data(5, [0]), .data(7, [0]))
+        _ = harness.takeInput(.grpc)
+        harness.filter.grantOutput(now: harness.now)
+        #expect(harness.takeInput(.grpc) == [.windowUpdate(0, (128 << 10) + 2)])
     }
 
     @Test func twoBackendsShareTheWindowOfTheClient() {

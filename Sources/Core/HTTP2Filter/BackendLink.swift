@@ -27,6 +27,7 @@ final class BackendLink {
     /// Number of bytes that the filter may send to the backend, and that the backend may send to the filter.
     var inputWindow = HTTP2.defaultWindowByteCount
     var outputWindow = HTTP2.defaultWindowByteCount
+    var turns = OutputTurns()
     /// Number of SETTINGS frames whose acknowledgement the filter has not processed.
     var unacknowledgedSettingsCount = 0
     /// Whether the filter has received the backend's first SETTINGS frame.
@@ -53,5 +54,11 @@ final class BackendLink {
         defer { nextStream += 2 }
         clientStreams.append(clientStream, id: nextStream)
         return nextStream
+    }
+
+    /// Forgets a stream, by the backend's identifier.
+    func close(_ stream: UInt32) {
+        clientStreams.remove(stream)
+        turns.remove(stream)
     }
 }

@@ -20,8 +20,8 @@ package struct FilterSettings: Sendable {
     /// Number of streams that a connection may open or reset in one batch of input. The core needs up to 50 us for
     /// each.
     package var batchStreamCount = 64
-    /// Number of bytes that a backend may send at once. Streams take turns in chunks of this size, so that a small
-    /// response overtakes large ones.
+    /// Number of bytes that a backend may send at once. Streams take turns in chunks of at most this size, so that a
+    /// small response overtakes large ones.
     package var outputChunkByteCount = 256 << 10
     /// Number of calls of all connections that may wait in the core for their first message. Further ones wait in the
     /// filter, which needs a fiftieth of the memory.

@@ -44,19 +44,26 @@ extension HTTP2Filter {
     package var canGrantOutput: Bool { grpcLink.map(needsGrant) == true || httpLink.map(needsGrant) == true }
 
     /// Lets the backends send their next chunks. The owner calls this when the client has accepted the earlier output.
-    package func grantOutput() {
+    package func grantOutput(now: UInt64) {
         forEachLink { link in
+            // The new speed applies to the next grant, so that `canGrantOutput` has predicted this one.
+            defer { link.turns.measure(now: now) }
             guard needsGrant(link) else { return }
-            context[input: link.backend].appendWindowUpdate(stream: 0, byteCount: grantedWindow - link.outputWindow)
-            link.outputWindow = grantedWindow
+            let window = grantedWindow(of: link)
+            context[input: link.backend].appendWindowUpdate(stream: 0, byteCount: window - link.outputWindow)
+            link.outputWindow = window
         }
     }
 
     /// The window in bytes that a backend has after a grant.
-    private var grantedWindow: Int { min(context.settings.outputChunkByteCount, outputWindow) }
+    private func grantedWindow(of link: BackendLink) -> Int {
+        let chunkByteCount = link.turns.maxChunkByteCount(streamCount: link.clientStreams.count)
+        return min(chunkByteCount, context.settings.outputChunkByteCount, outputWindow)
+    }
 
     private func needsGrant(_ link: BackendLink) -> Bool {
-        link.outputWindow <= grantedWindow / 2 && link.outputWindow < grantedWindow && link.held.isEmpty && !isClosed
+        let window = grantedWindow(of: link)
+        return link.outputWindow <= window / 2 && link.outputWindow < window && link.held.isEmpty && !isClosed
     }
 
     // MARK: Parsing
@@ -76,9 +83,9 @@ extension HTTP2Filter {
 
     private func begin(_ header: FrameHeader, _ link: BackendLink) {
         if header.kind == .data { link.outputWindow -= header.length }
-        if header.kind == .data, link.held.isEmpty, header.length <= outputWindow,
-            let id = link.clientStreams[header.stream]
-        {
+        let id = header.kind == .data ? link.clientStreams[header.stream] : nil
+        if id != nil { link.turns.count(header, endsChunk: link.outputWindow <= 0) }
+        if let id, link.held.isEmpty, header.length <= outputWindow {
             let passed = FrameHeader(.data, header.flags, stream: id, length: header.length)
             beginData(passed)
             link.position = .passing(passed, remainingCount: header.length)

@@ -262,7 +262,7 @@ package final class HTTP2Filter {
         peakStreamCount = max(peakStreamCount, streams.count + 1)
         if stream.isSilent { context.silentCallCount -= 1 }
         if let backendStream = stream.backendStream {
-            link(stream.backend)?.clientStreams.remove(backendStream)
+            link(stream.backend)?.close(backendStream)
         } else {
             deferredCalls[id] = nil
         }

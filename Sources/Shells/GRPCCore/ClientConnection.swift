@@ -133,7 +133,7 @@ final class ClientConnection {
             abort()
         }
         if filter.isClosed, hasStreamsToReset { hasStreamsToReset = !filter.resetStreams() }
-        if socket.unsentByteCount == 0 { filter.grantOutput() }
+        if socket.unsentByteCount == 0 { filter.grantOutput(now: server.now) }
         deliver()
     }
 
