@@ -3,8 +3,10 @@ import contextlib
 import os
 import shutil
 import socket
+import socketserver
 import subprocess
 import tempfile
+import threading
 
 import pytest
 
@@ -106,6 +108,23 @@ def test_godebug_disables_edns(settings, record_count):
         listener.settimeout(20)
         member.launch()
         assert int.from_bytes(listener.recv(512)[10:12], "big") == record_count
+
+
+def test_a_name_server_can_reject_edns():
+    """An old server responds with FORMERR (RFC 6891, section 7), and the C library then tries no other one."""
+    class OldServer(socketserver.BaseRequestHandler):
+        def handle(self):
+            query, listener = self.request
+            code = 1 if query[11] else 2  # FORMERR with an additional record, and otherwise SERVFAIL
+            question = query[12:query.index(0, 12) + 5]
+            listener.sendto(query[:2] + bytes([0x81, 0x80 | code, 0, 1]) + bytes(6) + question, self.client_address)
+
+    member, records = single_member()
+    with name_server(records), socketserver.UDPServer(("127.0.0.9", 53), OldServer) as old, contextlib.closing(member), \
+            system_file("/etc/resolv.conf", "nameserver 127.0.0.9\nnameserver 127.0.0.1\n"), contextlib.ExitStack() as stack:
+        threading.Thread(target=old.serve_forever).start()
+        stack.callback(old.shutdown)
+        assert names(member.start()) == ["m1"]
 
 
 def test_a_start_repeats_a_query_over_tcp_that_has_no_response():

@@ -9,16 +9,15 @@
 #include <string.h>
 #include <sys/socket.h>
 
-int martlet_query_names(const char *name, int type, unsigned char *response, int capacity, int *error) {
-    struct __res_state state;
-    memset(&state, 0, sizeof state);
-    if (res_ninit(&state) != 0) {
-        *error = NO_RECOVERY;
-        return -1;
-    }
-    int length = res_nsearch(&state, name, ns_c_in, type, response, capacity);
-    *error = state.res_h_errno;
-    res_nclose(&state);
+void martlet_prepare_resolver(bool adds_edns) {
+    if (res_init() == 0 && adds_edns) _res.options |= RES_USE_EDNS0;
+    h_errno = 0;
+}
+
+int martlet_resolver_error(void) { return h_errno; }
+
+int martlet_query_names(const char *name, int type, unsigned char *response, int capacity) {
+    int length = res_search(name, ns_c_in, type, response, capacity);
     // If the response was truncated, the returned length exceeds the capacity.
     return length > capacity ? capacity : length;
 }

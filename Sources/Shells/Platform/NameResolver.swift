@@ -16,6 +16,12 @@ package enum NameResolver {
 
     /// Number of the PTR record type.
     private static let pointerRecordType: Int32 = 12
+    /// Maximum length in bytes of a DNS message.
+    private static let maxMessageByteCount = 65_535
+    /// Whether queries announce that responses over UDP may exceed 512 bytes (RFC 6891), because firewalls often block
+    /// DNS over TCP. Go does this unless `GODEBUG` disables it (Go 1.26 `net/dnsclient_unix.go`).
+    private static let addsEDNS =
+        ProcessEnvironment.variables["GODEBUG"]?.split(separator: ",").contains("netedns0=0") != true
     /// Maximum duration of a lookup. The default timeouts of three name servers fit for four search domains.
     private static let maxWaitNanoseconds: UInt64 = 120_000_000_000
 
@@ -35,24 +41,35 @@ package enum NameResolver {
         return try result.get()
     }
 
-    private static func systemServices(_ name: String) throws(Failure) -> [ServiceRecord] {
-        // Maximum size of a DNS message.
-        var response = Bytes(repeating: 0, count: 65_535)
-        var error: Int32 = 0
-        let length = unsafe martlet_query_names(
-            name, Int32(ServiceRecord.type), &response, Int32(response.count), &error)
-        guard length >= 0 else {
-            // `h_errno` values from <netdb.h>: 1 is HOST_NOT_FOUND, 2 is TRY_AGAIN, and 4 is NO_DATA (the name has no
-            // record of this type).
-            let reason =
-                switch error {
-                case 1, 4: "no such host"
-                case 2: "server misbehaving"
-                default: "the name server failed"
-                }
-            throw Failure("lookup \(name): \(reason)")
+    /// Runs a function of the C library that returns true on success, and repeats it if a server rejects EDNS(0)
+    /// (RFC 6891, section 7). The library would try neither the plain query nor the next server.
+    private static func querying(_ attempt: () -> Bool) -> Bool {
+        martlet_prepare_resolver(addsEDNS)
+        if attempt() { return true }
+        guard addsEDNS, martlet_resolver_error() == NO_RECOVERY else { return false }
+        martlet_prepare_resolver(false)
+        return attempt()
+    }
+
+    /// Returns the response to a query for the records of a type.
+    private static func response(for name: String, type: Int32) throws(Failure) -> Bytes {
+        var response = Bytes(repeating: 0, count: maxMessageByteCount)
+        var length: Int32 = 0
+        let isFound = querying {
+            length = unsafe martlet_query_names(name, type, &response, Int32(response.count))
+            return length >= 0
         }
-        guard let records = ServiceRecord.list(response: Bytes(response[..<Int(length)])) else {
+        if isFound { return Bytes(response[..<Int(length)]) }
+        switch martlet_resolver_error() {
+        case HOST_NOT_FOUND, NO_DATA: throw Failure("lookup \(name): no such host")
+        case TRY_AGAIN: throw Failure("lookup \(name): server misbehaving")
+        default: throw Failure("lookup \(name): the name server failed")
+        }
+    }
+
+    private static func systemServices(_ name: String) throws(Failure) -> [ServiceRecord] {
+        let response = try response(for: name, type: Int32(ServiceRecord.type))
+        guard let records = ServiceRecord.list(response: response) else {
             throw Failure("lookup \(name): cannot unmarshal DNS message")
         }
         guard !records.isEmpty else { throw Failure("lookup \(name): no such host") }
@@ -109,8 +126,12 @@ package enum NameResolver {
         var hints = unsafe addrinfo()
         unsafe hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         var list: UnsafeMutablePointer<addrinfo>?
-        let error = unsafe getaddrinfo(host, nil, &hints, &list)
-        guard error == 0 else {
+        var error: Int32 = 0
+        let isFound = querying {
+            error = unsafe getaddrinfo(host, nil, &hints, &list)
+            return error == 0
+        }
+        guard isFound else {
             let reason = unsafe gai_strerror(error).map { unsafe String(cString: $0) } ?? "no such host"
             throw Failure("lookup \(host): \(error == EAI_NONAME ? "no such host" : reason)")
         }
@@ -204,12 +225,9 @@ package enum NameResolver {
             ? address.reversed().map { "\($0)." }.joined() + "in-addr.arpa."
             : address.reversed().map { "\(String($0 & 15, radix: 16)).\(String($0 >> 4, radix: 16))." }.joined()
                 + "ip6.arpa."
-        var response = Bytes(repeating: 0, count: 65_535)
-        var error: Int32 = 0
-        let length = unsafe martlet_query_names(name, pointerRecordType, &response, Int32(response.count), &error)
-        guard length > 0 else { return [] }
-        var names = [CChar](repeating: 0, count: response.count)
-        let count = unsafe martlet_list_pointer_records(response, length, &names, Int32(names.count))
+        guard let response = try? response(for: name, type: pointerRecordType) else { return [] }
+        var names = [CChar](repeating: 0, count: maxMessageByteCount)
+        let count = unsafe martlet_list_pointer_records(response, Int32(response.count), &names, Int32(names.count))
         return names.prefix(Int(count)).split(separator: 0).map { string(Array($0)) }
     }
 
@@ -219,9 +237,10 @@ package enum NameResolver {
 }
 
 extension NameResolver {
-    /// The names come from the configuration and from the members of the cluster.
+    /// The names come from the configuration and from the members of the cluster. Each client of `martlet gateway`
+    /// adds a waiter of 3.5 kB, which outlasts its timeout while the lookup is blocked.
     private static let lookups = SharedLookups<String, Result<[String], Failure>>(
-        maxThreadCount: 256, maxWaiterCount: .max)
+        maxThreadCount: 256, maxWaiterCount: 4096)
 
     /// Looks up the addresses of a host on its own thread, so that a name without a response delays no other name.
     ///
@@ -230,7 +249,7 @@ extension NameResolver {
         lookups.run(host) {
             Result { () throws(Failure) in try findAddresses(of: host) }
         } completion: { result in
-            completion(result ?? .failure(Failure("lookup \(host): no thread is available")))
+            completion(result ?? .failure(Failure("lookup \(host): too many lookups are in progress")))
         }
     }
 }

@@ -66,11 +66,10 @@ extension String {
 
 /// The settings that Go's runtime gives every process, and that the setups of etcd therefore rely on.
 package enum ProcessDefaults {
-    /// Applies the settings. Call this before any file is opened and any thread starts.
+    /// Applies the settings. Call this before any file is opened.
     package static func apply() {
         openStandardStreams()
         raiseFileLimit()
-        permitLongDNSResponses()
         // Tools for log rotation send SIGUSR1 or SIGUSR2. If SIGXFSZ is ignored, a write above the limit returns an
         // error.
         for number in Array(__libc_current_sigrtmin()...__libc_current_sigrtmax()) + [
@@ -86,14 +85,6 @@ package enum ProcessDefaults {
         for descriptor in STDIN_FILENO...STDERR_FILENO where fcntl(descriptor, F_GETFD) == -1 {
             _ = unsafe open("/dev/null", O_RDWR)
         }
-    }
-
-    /// Announces that responses over UDP may exceed 512 bytes (RFC 6891), because firewalls often block DNS over TCP.
-    /// Go does this unless `GODEBUG` disables it (Go 1.26 `net/dnsclient_unix.go`).
-    private static func permitLongDNSResponses() {
-        let variables = ProcessEnvironment.variables
-        guard variables["GODEBUG"]?.split(separator: ",").contains("netedns0=0") != true else { return }
-        unsafe setenv("RES_OPTIONS", variables["RES_OPTIONS"].map { "\($0) edns0" } ?? "edns0", 1)
     }
 
     /// Raises the soft limit of open files, which is 1,024 under systemd, to the hard one.

@@ -1,9 +1,17 @@
 // Functions of the system's DNS resolver.
 #pragma once
 
+#include <stdbool.h>
+
+// Reads resolv.conf for the next lookup of this thread, including `getaddrinfo`, and can add the option `edns0`.
+void martlet_prepare_resolver(bool adds_edns);
+
+// Returns the error of this thread's failed lookup: HOST_NOT_FOUND, TRY_AGAIN, NO_RECOVERY or NO_DATA.
+int martlet_resolver_error(void);
+
 // Looks up the records of a type, with the search list of resolv.conf. Returns the length of the response, which is at
-// most `capacity`, or -1 with the resolver's error number (HOST_NOT_FOUND, TRY_AGAIN, NO_RECOVERY, NO_DATA).
-int martlet_query_names(const char *name, int type, unsigned char *response, int capacity, int *error);
+// most `capacity`, or -1.
+int martlet_query_names(const char *name, int type, unsigned char *response, int capacity);
 
 // Writes the names in the PTR records of a DNS response to `names`, each followed by a zero byte. Returns the number of
 // bytes written, which is 0 if the response is malformed.
