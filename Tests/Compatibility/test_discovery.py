@@ -1,6 +1,7 @@
 """Starts members that find each other through the SRV records of a name server (dnsmasq) or the keys of a real etcd."""
 import contextlib
 import os
+import pathlib
 import shutil
 import socket
 import socketserver
@@ -136,6 +137,18 @@ def test_a_start_repeats_a_query_over_tcp_that_has_no_response():
             silent, _ = listener.accept()
         with silent, name_server(records):
             assert names(member.wait()) == ["m1"]
+
+
+def test_wildcard_peer_without_ipv6():
+    """Go dials 0.0.0.0 if it cannot connect to [::]."""
+    setting, url = pathlib.Path("/proc/sys/net/ipv6/conf/lo/disable_ipv6"), f"http://127.0.0.1:{free_port()}"
+    with socket.create_server(("127.0.0.1", 0)) as peer, contextlib.ExitStack() as stack:
+        setting.write_text("1", encoding="ascii")
+        stack.callback(setting.write_text, "0", encoding="ascii")
+        member = DiscoveredMember("m1", url, ["--initial-cluster", f"m1={url},m2=http://[::]:{peer.getsockname()[1]}"])
+        stack.enter_context(contextlib.closing(member)).launch()
+        peer.settimeout(20)
+        peer.accept()[0].close()
 
 
 def test_discovery_service():
