@@ -104,7 +104,7 @@ import Testing
         return window
     }
 
-    @Test(arguments: [(100, 4, 256), (100, 8, 128), (100, 64, 16), (100, 100, 16), (1024, 100, 32)])
+    @Test(arguments: [(100, 4, 256), (100, 8, 128), (100, 64, 16), (8192, 100, 16), (2048, 2048, 32)])
     func chunksShrinkWhileLargeResponsesWait(streamCount: Int, turnCount: Int, kibibytes: Int) {
         #expect(chunk(Harness(), streamCount: streamCount, turnCount: turnCount) == kibibytes << 10)
     }

@@ -60,5 +60,6 @@ final class BackendLink {
     func close(_ stream: UInt32) {
         clientStreams.remove(stream)
         turns.remove(stream)
+        assertAlways(turns.waitingCount <= clientStreams.count, "only open streams wait for a turn")
     }
 }

@@ -57,8 +57,7 @@ extension HTTP2Filter {
 
     /// The window in bytes that a backend has after a grant.
     private func grantedWindow(of link: BackendLink) -> Int {
-        let chunkByteCount = link.turns.maxChunkByteCount(streamCount: link.clientStreams.count)
-        return min(chunkByteCount, context.settings.outputChunkByteCount, outputWindow)
+        min(link.turns.maxChunkByteCount, context.settings.outputChunkByteCount, outputWindow)
     }
 
     private func needsGrant(_ link: BackendLink) -> Bool {

@@ -10,9 +10,9 @@ struct OutputTurns {
     private static let roundNanoseconds: UInt64 = 250_000_000
     /// Size in bytes of the output that a round may always have. The socket's buffer delays a response by as much.
     private static let minRoundByteCount = 1 << 20
-    /// Minimum size in bytes of a chunk, as in grpc-go, and its minimum for each open stream. A visit takes 65 ns.
+    /// Minimum size in bytes of a chunk, as in grpc-go, and its minimum for each waiting stream. A visit takes 65 ns.
     private static let minChunkByteCount = HTTP2.defaultFrameByteCount
-    private static let minByteCountPerStream = 32
+    private static let minByteCountPerStream = 16
 
     /// The stream of the latest DATA frames, and their total length in bytes.
     private var turn = (stream: UInt32(0), byteCount: 0)
@@ -48,11 +48,11 @@ struct OutputTurns {
         measurement = (now, 0)
     }
 
-    /// Returns the maximum size in bytes of the next chunk.
-    func maxChunkByteCount(streamCount: Int) -> Int {
-        assertAlways(waitingStreams.count <= streamCount, "only open streams wait for a turn")
-        guard !waitingStreams.isEmpty else { return .max }
-        let share = roundByteCount / waitingStreams.count
-        return max(share, Self.minChunkByteCount, streamCount * Self.minByteCountPerStream)
+    var waitingCount: Int { waitingStreams.count }
+
+    /// Maximum size in bytes of the next chunk.
+    var maxChunkByteCount: Int {
+        guard waitingCount > 0 else { return .max }
+        return max(roundByteCount / waitingCount, Self.minChunkByteCount, waitingCount * Self.minByteCountPerStream)
     }
 }
