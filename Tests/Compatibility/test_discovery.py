@@ -111,7 +111,8 @@ def test_godebug_disables_edns(settings, record_count):
         assert int.from_bytes(listener.recv(512)[10:12], "big") == record_count
 
 
-def test_a_name_server_can_reject_edns():
+@pytest.mark.parametrize("options", ["", "options edns0\n"])
+def test_a_name_server_can_reject_edns(options):
     """An old server responds with FORMERR (RFC 6891, section 7), and the C library then tries no other one."""
     class OldServer(socketserver.BaseRequestHandler):
         def handle(self):
@@ -122,7 +123,7 @@ def test_a_name_server_can_reject_edns():
 
     member, records = single_member()
     with name_server(records), socketserver.UDPServer(("127.0.0.9", 53), OldServer) as old, contextlib.closing(member), \
-            system_file("/etc/resolv.conf", "nameserver 127.0.0.9\nnameserver 127.0.0.1\n"), contextlib.ExitStack() as stack:
+            system_file("/etc/resolv.conf", "nameserver 127.0.0.9\nnameserver 127.0.0.1\n" + options), contextlib.ExitStack() as stack:
         threading.Thread(target=old.serve_forever).start()
         stack.callback(old.shutdown)
         assert names(member.start()) == ["m1"]

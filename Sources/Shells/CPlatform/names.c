@@ -9,8 +9,8 @@
 #include <string.h>
 #include <sys/socket.h>
 
-void martlet_prepare_resolver(bool adds_edns) {
-    if (res_init() == 0 && adds_edns) _res.options |= RES_USE_EDNS0;
+void martlet_prepare_resolver(bool uses_edns) {
+    if (res_init() == 0) _res.options = uses_edns ? _res.options | RES_USE_EDNS0 : _res.options & ~RES_USE_EDNS0;
     h_errno = 0;
 }
 

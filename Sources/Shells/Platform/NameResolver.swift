@@ -20,7 +20,7 @@ package enum NameResolver {
     private static let maxMessageByteCount = 65_535
     /// Whether queries announce that responses over UDP may exceed 512 bytes (RFC 6891), because firewalls often block
     /// DNS over TCP. Go does this unless `GODEBUG` disables it (Go 1.26 `net/dnsclient_unix.go`).
-    private static let addsEDNS =
+    private static let usesEDNS =
         ProcessEnvironment.variables["GODEBUG"]?.split(separator: ",").contains("netedns0=0") != true
     /// Maximum duration of a lookup. The default timeouts of three name servers fit for four search domains.
     private static let maxWaitNanoseconds: UInt64 = 120_000_000_000
@@ -44,9 +44,9 @@ package enum NameResolver {
     /// Runs a function of the C library that returns true on success, and repeats it if a server rejects EDNS(0)
     /// (RFC 6891, section 7). The library would try neither the plain query nor the next server.
     private static func querying(_ attempt: () -> Bool) -> Bool {
-        martlet_prepare_resolver(addsEDNS)
+        martlet_prepare_resolver(usesEDNS)
         if attempt() { return true }
-        guard addsEDNS, martlet_resolver_error() == NO_RECOVERY else { return false }
+        guard usesEDNS, martlet_resolver_error() == NO_RECOVERY else { return false }
         martlet_prepare_resolver(false)
         return attempt()
     }
@@ -238,9 +238,9 @@ package enum NameResolver {
 
 extension NameResolver {
     /// The names come from the configuration and from the members of the cluster. Each client of `martlet gateway`
-    /// adds a waiter of 3.5 kB, which outlasts its timeout while the lookup is blocked.
+    /// adds two waiters with 3.5 kB, which outlast its timeout while the lookup is blocked.
     private static let lookups = SharedLookups<String, Result<[String], Failure>>(
-        maxThreadCount: 256, maxWaiterCount: 4096)
+        maxThreadCount: 256, maxWaiterCount: 32_768)
 
     /// Looks up the addresses of a host on its own thread, so that a name without a response delays no other name.
     ///

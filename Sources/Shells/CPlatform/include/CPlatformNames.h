@@ -3,8 +3,8 @@
 
 #include <stdbool.h>
 
-// Reads resolv.conf for the next lookup of this thread, including `getaddrinfo`, and can add the option `edns0`.
-void martlet_prepare_resolver(bool adds_edns);
+// Reads resolv.conf for the next lookup of this thread, including `getaddrinfo`, and overrides its option `edns0`.
+void martlet_prepare_resolver(bool uses_edns);
 
 // Returns the error of this thread's failed lookup: HOST_NOT_FOUND, TRY_AGAIN, NO_RECOVERY or NO_DATA.
 int martlet_resolver_error(void);
