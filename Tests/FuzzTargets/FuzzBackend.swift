@@ -46,7 +46,7 @@ final class FuzzBackend {
     func exchangeFrames() -> Bytes {
         let count = nghttp2_session_mem_recv(session, input, input.count)
         assertAlways(count == input.count, "the backend rejects its input: \(count)")
-        input = []
+        defer { input = [] }
         var output: Bytes = []
         var start: UnsafePointer<UInt8>?
         while case let count = nghttp2_session_mem_send(session, &start), count != 0 {
@@ -54,6 +54,22 @@ final class FuzzBackend {
             output += UnsafeBufferPointer(start: start, count: count)
         }
         return output
+    }
+
+    /// Whether the input has a header block of more than 64 KiB. Unlike the core, libnghttp2 rejects such a string.
+    private var hasLongHeaderBlock: Bool {
+        var rest = input.dropFirst(input.starts(with: HTTP2.preface) ? HTTP2.preface.count : 0)
+        var blockByteCount = 0
+        while !rest.isEmpty, blockByteCount <= 64 << 10 {
+            let length = rest.prefix(3).reduce(0) { $0 << 8 | Int($1) }
+            switch nghttp2_frame_type(UInt32(rest[rest.startIndex + 3])) {
+            case NGHTTP2_HEADERS: blockByteCount = length
+            case NGHTTP2_CONTINUATION: blockByteCount += length
+            default: break
+            }
+            rest = rest.dropFirst(9 + length)
+        }
+        return blockByteCount > 64 << 10
     }
 
     // MARK: Actions
@@ -188,9 +204,13 @@ final class FuzzBackend {
         let id = frame.hd.stream_id
         switch nghttp2_frame_type(UInt32(frame.hd.type)) {
         case NGHTTP2_GOAWAY:
-            // Damaged input can raise the window of a stream too far, which the filter leaves to the backends.
+            // Damaged input can raise the window of a stream too far, which the filter leaves to the backends. It can
+            // also give a long value the name of a field that the core receives.
             let code = frame.goaway.error_code
-            assertAlways(client.isDamaged && code == NGHTTP2_FLOW_CONTROL_ERROR.rawValue, "connection error \(code)")
+            let isExpected =
+                code == NGHTTP2_FLOW_CONTROL_ERROR.rawValue
+                || code == NGHTTP2_COMPRESSION_ERROR.rawValue && kind == .grpc && hasLongHeaderBlock
+            assertAlways(client.isDamaged && isExpected, "connection error \(code)")
             hasFailed = true
         case NGHTTP2_RST_STREAM:
             let code = frame.rst_stream.error_code
