@@ -351,19 +351,25 @@ def test_streams_before_their_messages(port: str, count: int, connect: Connect) 
         check(f"{port}: all {count:,} watches receive an event", not (failed := first_without(2)), (failed, client))
 
 
+def receive_urgent_event(client: HTTP2Client, watch, other: HTTP2Client) -> None:
+    """Changes the key `urgent` through another connection, and lets the client read only after its event is queued."""
+    witness = start_watch(other, b"urgent")
+    other.call("KV/Put", key=b"urgent")
+    assert other.wait(lambda: len(witness.messages(WATCH)) == 2), witness
+    time.sleep(0.5)  # the server queues the event for the other watch as well
+    assert client.wait(lambda: len(watch.messages(WATCH)) == 2), (watch, client)
+
+
 @pytest.mark.parametrize("port", [PLAIN, SHARED])
 def test_event_behind_large_responses(port: str, connect: Connect) -> None:
     """Large lists must not starve the watches of a connection (etcd issue 15402). The kernel's buffers alone contain about 4 MB."""
     with connect(port) as other, connect(port, window=16 << 20, receive_buffer=1 << 16) as client:
         for number in range(5):
             assert other.call("KV/Put", key=b"list/%d" % number, value=bytes(1_000_000)).grpc_status == OK
-        watch, witness = start_watch(client, b"urgent"), start_watch(other, b"urgent")
+        watch = start_watch(client, b"urgent")
         lists = [client.start_call(RANGE, ends=True, key=b"list/", range_end=b"list0") for _ in range(10)]
         time.sleep(0.5)  # the client does not read, so the responses accumulate in the server
-        other.call("KV/Put", key=b"urgent")
-        assert other.wait(lambda: len(witness.messages(WATCH)) == 2), witness
-        time.sleep(0.5)  # the server queues the event for the other watch as well
-        assert client.wait(lambda: len(watch.messages(WATCH)) == 2), (watch, client)
+        receive_urgent_event(client, watch, other)
         note(f"{port}: the event follows {watch.position / 1e6:.1f} MB")
         check(f"{port}: the event follows at most 8 MB", watch.position <= 8_000_000, f"{watch.position:,} bytes")
         incomplete = [call for call in lists if client.finish(call).grpc_status != OK or len(call.body) < 5_000_000]
@@ -375,15 +381,12 @@ def test_event_behind_many_responses(method: str, certificates: Certificates) ->
     """Each of 300 responses of 300 kB may delay the event only by a short turn. Renewals of leases would otherwise be late."""
     with SecureServer(certificates) as server, HTTP2Client(server.plain) as other, \
             HTTP2Client(server.plain, window=16 << 20, receive_buffer=1 << 16) as client:
-        watch, witness = start_watch(client, b"urgent"), start_watch(other, b"urgent")
+        watch = start_watch(client, b"urgent")
         calls = [start_watch(client, b"large") for _ in range(300 if method == "Watch" else 0)]
         assert other.call("KV/Put", key=b"large", value=bytes(300_000)).grpc_status == OK
         calls = calls or [client.start_call(RANGE, ends=True, key=b"large") for _ in range(300)]
         time.sleep(1)  # the client does not read, so the responses accumulate in the server
-        other.call("KV/Put", key=b"urgent")
-        assert other.wait(lambda: len(witness.messages(WATCH)) == 2), witness
-        time.sleep(0.5)  # the server queues the event for the other watch as well
-        assert client.wait(lambda: len(watch.messages(WATCH)) == 2), (watch, client)
+        receive_urgent_event(client, watch, other)
         note(f"the event follows {watch.position / 1e6:.1f} MB")
         check("the event follows at most 16 of 90 MB", watch.position <= 16_000_000, f"{watch.position:,} bytes")
         check("all responses are complete", client.wait(lambda: all(len(call.body) > 300_000 for call in calls)), client)
