@@ -58,16 +58,13 @@ final class FuzzBackend {
 
     /// Whether the input has a header block of more than 64 KiB. Unlike the core, libnghttp2 rejects such a string.
     private var hasLongHeaderBlock: Bool {
-        var rest = input.dropFirst(input.starts(with: HTTP2.preface) ? HTTP2.preface.count : 0)
+        var offset = input.starts(with: HTTP2.preface) ? HTTP2.preface.count : 0
         var blockByteCount = 0
-        while !rest.isEmpty, blockByteCount <= 64 << 10 {
-            let length = rest.prefix(3).reduce(0) { $0 << 8 | Int($1) }
-            switch nghttp2_frame_type(UInt32(rest[rest.startIndex + 3])) {
-            case NGHTTP2_HEADERS: blockByteCount = length
-            case NGHTTP2_CONTINUATION: blockByteCount += length
-            default: break
-            }
-            rest = rest.dropFirst(9 + length)
+        while offset < input.count, blockByteCount <= 64 << 10 {
+            let header = FrameHeader(input.span, at: offset)
+            if header.kind == .headers { blockByteCount = header.length }
+            if header.kind == .continuation { blockByteCount += header.length }
+            offset += FrameHeader.byteCount + header.length
         }
         return blockByteCount > 64 << 10
     }
