@@ -21,7 +21,7 @@ import X509
                         decodedCount += 1
                         return chain[0]
                     }
-                    #expect(result.map(\.identity) == expected && result.map(\.key) == expected.map { _ in chain[0] })
+                    #expect(result.map(\.identity) == expected && result.map(\.leaf) == expected.map { _ in chain[0] })
                     if case .success = expected { acceptedCount += 1 }
                 }
             }

@@ -66,6 +66,8 @@ static struct selection {
     {OSSL_OP_KEYMGMT, {"RSA", "RSA-PSS", "EC", "X25519", "ED25519", "HMAC"}},
     {OSSL_OP_KDF, {"TLS1-PRF", "TLS13-KDF", "HKDF"}},
     {OSSL_OP_MAC, {"HMAC"}},
+    {OSSL_OP_SIGNATURE, {"RSA", "ECDSA", "ED25519", "HMAC"}},
+    {OSSL_OP_KEYEXCH, {"ECDH", "X25519"}},
 };
 enum { selection_count = sizeof(selections) / sizeof(*selections) };
 

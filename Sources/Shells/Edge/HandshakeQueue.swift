@@ -113,8 +113,9 @@ struct HandshakeQueue<Element> {
 
     /// Returns the highest rank with a step and with credit, or else the lowest with a step.
     private func nextRank(now: UInt64) -> Rank? {
-        let ready = Rank.allCases.filter { ranks[$0.rawValue].nextTime <= now }
-        return ready.first { ranks[$0.rawValue].credit > 0 } ?? ready.last
+        let index =
+            ranks.firstIndex { $0.nextTime <= now && $0.credit > 0 } ?? ranks.lastIndex { $0.nextTime <= now }
+        return index.flatMap(Rank.init)
     }
 
     /// Records the latest step, which has just ended.
@@ -185,14 +186,14 @@ struct HandshakeBudget<Handshake> {
     }
 }
 
-/// The identities and keys of the certificates that a policy has accepted in the current second.
+/// The identities and leaves of the chains that a policy has accepted in the current second.
 ///
 /// The policy is pure, so equal arguments have equal results. Clients often open many connections at once with one
 /// certificate. Its signature costs 7 % of a connection, and the preparation of its key 5 %.
-final class RecentIdentities<Key: Sendable>: Sendable {
+final class RecentIdentities<Leaf: Sendable>: Sendable {
     struct Accepted {
         let identity: CertificateIdentity
-        let key: Key
+        let leaf: Leaf
     }
 
     private struct State {
@@ -209,17 +210,17 @@ final class RecentIdentities<Key: Sendable>: Sendable {
         self.policy = policy
     }
 
-    /// Returns the result of `CertificatePolicy.verify`, with the key of the leaf.
+    /// Returns the result of `CertificatePolicy.verify`, with the prepared leaf.
     ///
-    /// - Parameter decodeKey: Called only for an accepted chain. Returns nil if the key is not supported.
-    func verify(_ credentials: Credentials, unixSeconds: Int64, decodeKey: () -> Key?)
+    /// - Parameter prepareLeaf: Called only for an accepted chain. Returns nil if its key is not supported.
+    func verify(_ credentials: Credentials, unixSeconds: Int64, prepareLeaf: () -> Leaf?)
         -> Result<Accepted, CertificateRejection>
     {
         let known = state.withLock { $0.unixSeconds == unixSeconds ? $0.accepted[credentials] : nil }
         if let known { return .success(known) }
         let result = policy.verify(credentials.chain, of: credentials.party, unixSeconds: unixSeconds)
             .flatMap { identity in
-                decodeKey().map { .success(Accepted(identity: identity, key: $0)) } ?? .failure(.unsupportedKey)
+                prepareLeaf().map { .success(Accepted(identity: identity, leaf: $0)) } ?? .failure(.unsupportedKey)
             }
         state.withLock { state in
             if state.unixSeconds != unixSeconds { state = State(unixSeconds: unixSeconds) }

@@ -1,5 +1,7 @@
 internal import COpenSSL
 internal import CPlatform
+internal import Primitives
+internal import X509
 
 /// Keeps OpenSSL's own rules away from certificates, so that only `CertificatePolicy` decides about them.
 enum OpenSSLCertificate {
@@ -59,41 +61,58 @@ enum OpenSSLCertificate {
     }
 }
 
-/// The public key of a certificate. OpenSSL prepares a key at its first use, so further handshakes with it cost less.
+/// The first certificate of an accepted chain, with its decoded key. Connections with the same chain can share it,
+/// which saves its memory and the preparation of its key.
 ///
-/// `@unchecked Sendable`: OpenSSL synchronizes the use of a key that is not changed.
+/// `@unchecked Sendable`: OpenSSL synchronizes the use of a certificate that is not changed.
 @safe
-final class OpenSSLKey: @unchecked Sendable {
-    private let pointer: OpaquePointer
+final class OpenSSLLeaf: @unchecked Sendable {
+    private let pointer: OpaquePointer?
 
-    /// Decodes the key of a certificate that the policy has accepted. Returns nil if the key is not supported.
-    init?(of certificate: OpaquePointer?) {
+    /// Keeps the leaf of a verification. Returns nil if its key is not supported.
+    init?(of verification: OpaquePointer?, party: CertificatePolicy.Party) {
+        let certificate = unsafe X509_STORE_CTX_get0_cert(verification)
+        guard let key = unsafe Self.decodeKey(of: certificate) else { return nil }
+        defer { unsafe EVP_PKEY_free(key) }
+        guard unsafe X509_set_pubkey(certificate, key) == 1, unsafe X509_up_ref(certificate) == 1 else { return nil }
+        // OpenSSL has no rule for the certificate of a client.
+        if case .server = party { unsafe OpenSSLCertificate.exempt(certificate, isOwn: false) }
+        unsafe pointer = certificate
+    }
+
+    deinit {
+        unsafe X509_free(pointer)
+    }
+
+    /// Replaces the leaf of a verification of the same chain. The handshake continues with the changed chain.
+    func replaceLeaf(of verification: OpaquePointer?) {
+        let (chain, leaf) = unsafe (X509_STORE_CTX_get0_untrusted(verification), X509_STORE_CTX_get0_cert(verification))
+        assertAlways(unsafe OpaquePointer(OPENSSL_sk_value(chain, 0)) == leaf, "a chain starts with its leaf")
+        unsafe X509_up_ref(pointer)
+        unsafe OPENSSL_sk_set(chain, 0, UnsafeRawPointer(pointer))
+        unsafe X509_STORE_CTX_set_cert(verification, pointer)
+        unsafe X509_free(leaf)
+    }
+
+    /// Returns the key of a certificate, which the caller must free; nil if it is not supported.
+    private static func decodeKey(of certificate: OpaquePointer?) -> OpaquePointer? {
         var (type, algorithm): (OpaquePointer?, UnsafeMutablePointer<X509_ALGOR>?)
         var (start, count): (UnsafePointer<UInt8>?, Int32) = (nil, 0)
         unsafe X509_PUBKEY_get0_param(&type, &start, &count, &algorithm, X509_get_X509_PUBKEY(certificate))
         // `X509_set_pubkey` encodes the key again, which is fast only for the results of `d2i_PublicKey`.
-        var key: OpaquePointer?
         switch unsafe OBJ_obj2nid(type) {
-        case NID_rsaEncryption: unsafe key = d2i_PublicKey(NID_rsaEncryption, nil, &start, Int(count))
-        case NID_ED25519: unsafe key = EVP_PKEY_new_raw_public_key(NID_ED25519, nil, start, Int(count))
+        case NID_rsaEncryption: return unsafe d2i_PublicKey(NID_rsaEncryption, nil, &start, Int(count))
+        case NID_ED25519: return unsafe EVP_PKEY_new_raw_public_key(NID_ED25519, nil, start, Int(count))
         case NID_X9_62_id_ecPublicKey:
-            unsafe key = Self.namedCurve(algorithm?.pointee.parameter)
+            var key = unsafe namedCurve(algorithm?.pointee.parameter)
             if unsafe key != nil, unsafe d2i_PublicKey(NID_X9_62_id_ecPublicKey, &key, &start, Int(count)) == nil {
                 unsafe EVP_PKEY_free(key)
                 return nil
             }
+            return unsafe key
         default: return nil
         }
-        guard let key = unsafe key else { return nil }
-        unsafe pointer = key
     }
-
-    deinit {
-        unsafe EVP_PKEY_free(pointer)
-    }
-
-    /// Gives the key to a certificate with the same encoded key. Returns false without memory.
-    func assign(to certificate: OpaquePointer?) -> Bool { unsafe X509_set_pubkey(certificate, pointer) == 1 }
 
     /// Returns a key that consists only of its curve; nil unless the parameter names a curve.
     private static func namedCurve(_ parameter: UnsafePointer<ASN1_TYPE>?) -> OpaquePointer? {

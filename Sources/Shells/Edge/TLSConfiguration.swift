@@ -33,7 +33,7 @@ final class TLSConfiguration: @unchecked Sendable {
     let version: CertificateStore.Version
     /// The certificate of this program; nil if it has none.
     let identity: Certificates.Identity?
-    let identities: RecentIdentities<OpenSSLKey>
+    let identities: RecentIdentities<OpenSSLLeaf>
     /// Whether a handshake requires that the policy has accepted the other side's certificates.
     let verifiesOtherSide: Bool
 

@@ -155,19 +155,17 @@ final class TLSSession {
         let ssl = unsafe OpaquePointer(X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx()))
         let session = unsafe owner(of: SSL_get_rbio(ssl))
         let credentials = Credentials(chain: session.chain, party: session.party)
-        let leaf = unsafe X509_STORE_CTX_get0_cert(store)
         guard let configuration = session.configuration else { return 0 }
-        let result = configuration.identities
-            .verify(credentials, unixSeconds: TLSContext.unixSeconds()) { unsafe OpenSSLKey(of: leaf) }
-            .flatMap { unsafe $0.key.assign(to: leaf) ? .success($0.identity) : .failure(.unsupportedKey) }
-        session.verdict = result
-        guard case .success = result else {
+        let result = configuration.identities.verify(credentials, unixSeconds: TLSContext.unixSeconds()) {
+            unsafe OpenSSLLeaf(of: store, party: session.party)
+        }
+        session.verdict = result.map(\.identity)
+        guard case .success(let accepted) = result else {
             // This error selects the alert `bad certificate`.
             unsafe X509_STORE_CTX_set_error(store, X509_V_ERR_CERT_REJECTED)
             return 0
         }
-        // OpenSSL has no rule for the certificate of a client.
-        if case .server = session.party { unsafe OpenSSLCertificate.exempt(leaf, isOwn: false) }
+        unsafe accepted.leaf.replaceLeaf(of: store)
         return 1
     }
 
