@@ -111,19 +111,26 @@ def test_godebug_disables_edns(settings, record_count):
         assert int.from_bytes(listener.recv(512)[10:12], "big") == record_count
 
 
-@pytest.mark.parametrize("options", ["", "options edns0\n"])
-def test_a_name_server_can_reject_edns(options):
-    """An old server responds with FORMERR (RFC 6891, section 7), and the C library then tries no other one."""
+# The code in the header, and the additional records (RFC 6891, sections 6.1.3 and 7).
+FORMERR, BADVERS, SERVFAIL = (1, []), (0, [bytes.fromhex("00 0029 04d0 01000000 0000")]), (2, [])
+
+
+@pytest.mark.parametrize("rejection, options, sources", [
+    (FORMERR, "", "files dns"), (FORMERR, "options edns0\n", "files dns"), (FORMERR, "", "dns files"), (BADVERS, "", "files dns")])
+def test_a_name_server_can_reject_edns(rejection, options, sources):
+    """After such a response, the C library tries no other server. A later source replaces its error."""
     class OldServer(socketserver.BaseRequestHandler):
         def handle(self):
             query, listener = self.request
-            code = 1 if query[11] else 2  # FORMERR with an additional record, and otherwise SERVFAIL
+            code, additional = rejection if query[11] else SERVFAIL
             question = query[12:query.index(0, 12) + 5]
-            listener.sendto(query[:2] + bytes([0x81, 0x80 | code, 0, 1]) + bytes(6) + question, self.client_address)
+            header = query[:2] + bytes([0x81, 0x80 | code, 0, 1, 0, 0, 0, 0, 0, len(additional)])
+            listener.sendto(header + question + b"".join(additional), self.client_address)
 
     member, records = single_member()
     with name_server(records), socketserver.UDPServer(("127.0.0.9", 53), OldServer) as old, contextlib.closing(member), \
             system_file("/etc/resolv.conf", "nameserver 127.0.0.9\nnameserver 127.0.0.1\n" + options), contextlib.ExitStack() as stack:
+        stack.enter_context(system_file("/etc/nsswitch.conf", f"hosts: {sources}\n"))
         threading.Thread(target=old.serve_forever).start()
         stack.callback(old.shutdown)
         assert names(member.start()) == ["m1"]

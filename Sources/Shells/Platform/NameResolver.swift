@@ -41,12 +41,15 @@ package enum NameResolver {
         return try result.get()
     }
 
-    /// Runs a function of the C library that returns true on success, and repeats it if a server rejects EDNS(0)
-    /// (RFC 6891, section 7). The library would try neither the plain query nor the next server.
+    /// Runs a function of the C library that returns true on success, and repeats it without EDNS(0) after a negative
+    /// response.
+    ///
+    /// If a server rejects EDNS(0) (RFC 6891, section 7), the library tries neither the plain query nor the next
+    /// server. It can report a missing name: after BADVERS, and if another source follows `dns` in nsswitch.conf.
     private static func querying(_ attempt: () -> Bool) -> Bool {
         martlet_prepare_resolver(usesEDNS)
         if attempt() { return true }
-        guard usesEDNS, martlet_resolver_error() == NO_RECOVERY else { return false }
+        guard usesEDNS, martlet_resolver_error() != TRY_AGAIN else { return false }
         martlet_prepare_resolver(false)
         return attempt()
     }
