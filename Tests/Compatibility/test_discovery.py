@@ -1,7 +1,6 @@
 """Starts members that find each other through the SRV records of a name server (dnsmasq) or the keys of a real etcd."""
 import contextlib
 import os
-import pathlib
 import shutil
 import socket
 import socketserver
@@ -14,7 +13,7 @@ import pytest
 from support.certificates import Authority, credentials
 from support.checks import check
 from support.http2 import SETTINGS, frame
-from support.names import name_server, system_file, without_system_authorities
+from support.names import name_server, system_file, without_ipv6, without_system_authorities
 from support.servers import ETCD, RELEASES, SERVER, Client, Server, etcd_program, free_port, is_since, wait_until
 
 DOMAIN = "cluster.test"
@@ -149,10 +148,8 @@ def test_a_start_repeats_a_query_over_tcp_that_has_no_response():
 
 def test_wildcard_peer_without_ipv6():
     """Go dials 0.0.0.0 if it cannot connect to [::]."""
-    setting, url = pathlib.Path("/proc/sys/net/ipv6/conf/lo/disable_ipv6"), f"http://127.0.0.1:{free_port()}"
-    with socket.create_server(("127.0.0.1", 0)) as peer, contextlib.ExitStack() as stack:
-        setting.write_text("1", encoding="ascii")
-        stack.callback(setting.write_text, "0", encoding="ascii")
+    url = f"http://127.0.0.1:{free_port()}"
+    with without_ipv6(), socket.create_server(("127.0.0.1", 0)) as peer, contextlib.ExitStack() as stack:
         member = DiscoveredMember("m1", url, ["--initial-cluster", f"m1={url},m2=http://[::]:{peer.getsockname()[1]}"])
         stack.enter_context(contextlib.closing(member)).launch()
         peer.settimeout(20)

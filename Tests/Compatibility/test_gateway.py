@@ -8,6 +8,7 @@ import tempfile
 import time
 
 from support.checks import check
+from support.names import without_ipv6
 from support.servers import ETCD, ETCDCTLS, SERVER, Server, environment, free_port, log_records, run, wait_until
 from test_discovery import DOMAIN, name_server
 
@@ -71,6 +72,14 @@ def test_a_client_waits_while_the_gateway_has_no_descriptors():
             assert gateway.cpu_seconds() - before < 0.2
             resource.prlimit(gateway.process.pid, resource.RLIMIT_NOFILE, limits)
             assert client.recv(100).startswith(b"HTTP/1.1 200")
+
+
+def test_wildcard_endpoint_without_ipv6():
+    """Go dials 0.0.0.0 if it cannot connect to [::]."""
+    with without_ipv6(), socket.create_server(("127.0.0.1", 0)) as member, Gateway(f"--endpoints=[::]:{member.getsockname()[1]}") as gateway, \
+            socket.create_connection(("127.0.0.1", gateway.port)):
+        member.settimeout(10)
+        member.accept()[0].close()
 
 
 def test_discovery_with_tls():

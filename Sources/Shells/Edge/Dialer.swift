@@ -113,9 +113,9 @@ private final class Dial {
             remaining = [(name, "unix \(path)")]
             tryNext()
         case .host(let host, let port):
-            // As in Go, `::` also denotes the local system if IPv6 is disabled (Go 1.26 `net/ipsock.go`).
-            if HostAddress.canonical(host) == "::" { return resolved(.success([host, "0.0.0.0"]), port) }
-            if (try? SocketName(host: host, port: 0)) != nil { return resolved(.success([host]), port) }
+            if (try? SocketName(host: host, port: 0)) != nil {
+                return resolved(.success(HostAddress.destinations(of: host)), port)
+            }
             nonisolated(unsafe) let proceed = { [self] in resolved($0, port) }
             NameResolver.lookUp(host) { [poller] result in poller.enqueue { unsafe proceed(result) } }
         }

@@ -27,6 +27,12 @@ package enum HostAddress {
         return Bytes(text.prefix { $0 != 0 }).text + address.drop { $0 != "%" }
     }
 
+    /// Returns the addresses that a connection to a numeric address tries. As in Go, `::` also denotes the local system
+    /// if IPv6 is disabled (Go 1.26 `net/ipsock.go`).
+    package static func destinations(of address: String) -> [String] {
+        canonical(address) == "::" ? [address, "0.0.0.0"] : [address]
+    }
+
     /// Returns true if a host is an address other than a loopback address and the unspecified one.
     package static func isRoutable(_ host: String) -> Bool {
         bytes(host)?.contains { $0 != 0 } == true && !isLoopback(host)

@@ -249,6 +249,7 @@ extension NameResolver {
     ///
     /// - Parameter completion: Called on any thread.
     package static func lookUp(_ host: String, completion: @escaping @Sendable (Result<[String], Failure>) -> Void) {
+        if HostAddress.isNumeric(host) { return completion(.success(HostAddress.destinations(of: host))) }
         lookups.run(host) {
             Result { () throws(Failure) in try findAddresses(of: host) }
         } completion: { result in

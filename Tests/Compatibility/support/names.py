@@ -1,6 +1,7 @@
 """Controls the resolution of host names. It requires separate network and mount namespaces (`lanes.py`)."""
 import contextlib
 import os
+import pathlib
 import subprocess
 import tempfile
 import time
@@ -41,3 +42,14 @@ def name_server(records: Sequence[str], search: str = "") -> Iterator[None]:
             yield
         finally:
             process.terminate()
+
+
+@contextlib.contextmanager
+def without_ipv6():
+    """Disables IPv6 on the loopback interface of the tests' network namespace."""
+    setting = pathlib.Path("/proc/sys/net/ipv6/conf/lo/disable_ipv6")
+    setting.write_text("1", encoding="ascii")
+    try:
+        yield
+    finally:
+        setting.write_text("0", encoding="ascii")
