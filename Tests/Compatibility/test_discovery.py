@@ -111,28 +111,46 @@ def test_godebug_disables_edns(settings, record_count):
 
 
 # The code in the header, and the additional records (RFC 6891, sections 6.1.3 and 7).
-FORMERR, BADVERS, SERVFAIL = (1, []), (0, [bytes.fromhex("00 0029 04d0 01000000 0000")]), (2, [])
+FORMERR, BADVERS, SERVFAIL, NXDOMAIN = (1, []), (0, [bytes.fromhex("00 0029 04d0 01000000 0000")]), (2, []), (3, [])
+
+
+@contextlib.contextmanager
+def failing_name_server(choose_error):
+    """Responds on 127.0.0.9 to each query with the error that a function returns for it."""
+    class Handler(socketserver.BaseRequestHandler):
+        def handle(self):
+            query, listener = self.request
+            code, additional = choose_error(query)
+            header = query[:2] + bytes([0x81, 0x80 | code, 0, 1, 0, 0, 0, 0, 0, len(additional)])
+            listener.sendto(header + query[12:query.index(0, 12) + 5] + b"".join(additional), self.client_address)
+
+    with socketserver.UDPServer(("127.0.0.9", 53), Handler) as server:
+        threading.Thread(target=server.serve_forever).start()
+        try:
+            yield
+        finally:
+            server.shutdown()
 
 
 @pytest.mark.parametrize("rejection, options, sources", [
-    (FORMERR, "", "files dns"), (FORMERR, "options edns0\n", "files dns"), (FORMERR, "", "dns files"), (BADVERS, "", "files dns")])
+    (FORMERR, "", "files dns"), (FORMERR, "options edns0\n", "files dns"), (FORMERR, "", "dns files"), (BADVERS, "", "files dns"),
+    (FORMERR, "options rotate\n", "dns files"), (FORMERR, "nameserver 127.0.0.9\nsearch broken\noptions ndots:5\n", "files dns")])
 def test_a_name_server_can_reject_edns(rejection, options, sources):
-    """After such a response, the C library tries no other server. A later source replaces its error."""
-    class OldServer(socketserver.BaseRequestHandler):
-        def handle(self):
-            query, listener = self.request
-            code, additional = rejection if query[11] else SERVFAIL
-            question = query[12:query.index(0, 12) + 5]
-            header = query[:2] + bytes([0x81, 0x80 | code, 0, 1, 0, 0, 0, 0, 0, len(additional)])
-            listener.sendto(header + question + b"".join(additional), self.client_address)
-
+    """After such a response, the C library tries no other server. A later source or search domain replaces its error."""
     member, records = single_member()
-    with name_server(records), socketserver.UDPServer(("127.0.0.9", 53), OldServer) as old, contextlib.closing(member), \
-            system_file("/etc/resolv.conf", "nameserver 127.0.0.9\nnameserver 127.0.0.1\n" + options), contextlib.ExitStack() as stack:
-        stack.enter_context(system_file("/etc/nsswitch.conf", f"hosts: {sources}\n"))
-        threading.Thread(target=old.serve_forever).start()
-        stack.callback(old.shutdown)
+    with name_server(records), failing_name_server(lambda query: rejection if query[11] and b"broken" not in query else SERVFAIL), \
+            system_file("/etc/resolv.conf", "nameserver 127.0.0.9\nnameserver 127.0.0.1\n" + options), \
+            system_file("/etc/nsswitch.conf", f"hosts: {sources}\n"), contextlib.closing(member):
         assert names(member.start()) == ["m1"]
+
+
+def test_a_missing_name_is_not_looked_up_again_without_edns():
+    """The check of a peer's certificate can have dozens of missing names, and must end within its handshake."""
+    queries, (member, _) = [], single_member()
+    with failing_name_server(lambda query: queries.append(query) or NXDOMAIN), system_file("/etc/resolv.conf", "nameserver 127.0.0.9\n"), \
+            contextlib.closing(member):
+        assert member.failed_start()[0] == 1
+    assert queries and all(query[11] for query in queries)
 
 
 def test_a_start_repeats_a_query_over_tcp_that_has_no_response():

@@ -28,7 +28,9 @@ package enum NameResolver {
     /// Looks up the SRV records of a service, such as `_etcd-server._tcp.example.com`. Blocks until the response
     /// arrives or the timeouts in resolv.conf expire, and for at most two minutes.
     package static func services(_ name: String) throws(Failure) -> [ServiceRecord] {
-        try waiting(for: name) { () throws(Failure) in try searching(name, systemServices) }
+        try waiting(for: name) { () throws(Failure) in
+            try querying { () throws(Failure) in try searching(name, systemServices) }
+        }
     }
 
     /// Runs a lookup on other threads, and waits for it. The C library has no timeout for queries over TCP.
@@ -41,28 +43,26 @@ package enum NameResolver {
         return try result.get()
     }
 
-    /// Runs a function of the C library that returns true on success, and repeats it without EDNS(0) after a negative
-    /// response.
+    /// Runs a lookup with the C library, and repeats it if a server rejects EDNS(0) (RFC 6891, section 7).
     ///
-    /// If a server rejects EDNS(0) (RFC 6891, section 7), the library tries neither the plain query nor the next
-    /// server. It can report a missing name: after BADVERS, and if another source follows `dns` in nsswitch.conf.
-    private static func querying(_ attempt: () -> Bool) -> Bool {
+    /// The library would try neither the plain query nor the next server. Its error can hide the cause, so a
+    /// further query follows a failure.
+    private static func querying<Found>(_ lookUp: () throws(Failure) -> Found) throws(Failure) -> Found {
         martlet_prepare_resolver(usesEDNS)
-        if attempt() { return true }
-        guard usesEDNS, martlet_resolver_error() != TRY_AGAIN else { return false }
-        martlet_prepare_resolver(false)
-        return attempt()
+        do {
+            return try lookUp()
+        } catch {
+            guard usesEDNS, martlet_name_server_rejects_edns() else { throw error }
+            martlet_prepare_resolver(false)
+            return try lookUp()
+        }
     }
 
     /// Returns the response to a query for the records of a type.
     private static func response(for name: String, type: Int32) throws(Failure) -> Bytes {
         var response = Bytes(repeating: 0, count: maxMessageByteCount)
-        var length: Int32 = 0
-        let isFound = querying {
-            length = unsafe martlet_query_names(name, type, &response, Int32(response.count))
-            return length >= 0
-        }
-        if isFound { return Bytes(response[..<Int(length)]) }
+        let length = unsafe martlet_query_names(name, type, &response, Int32(response.count))
+        if length >= 0 { return Bytes(response[..<Int(length)]) }
         switch martlet_resolver_error() {
         case HOST_NOT_FOUND, NO_DATA: throw Failure("lookup \(name): no such host")
         case TRY_AGAIN: throw Failure("lookup \(name): server misbehaving")
@@ -101,7 +101,7 @@ package enum NameResolver {
         let listed = HostAddress.sortedByPreference(listedAddresses(of: host))
         if !listed.isEmpty, !prefersNameServer { return listed }
         do {
-            return try searching(host, systemAddresses)
+            return try querying { () throws(Failure) in try searching(host, systemAddresses) }
         } catch {
             if listed.isEmpty { throw error }
             return listed
@@ -129,12 +129,8 @@ package enum NameResolver {
         var hints = unsafe addrinfo()
         unsafe hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         var list: UnsafeMutablePointer<addrinfo>?
-        var error: Int32 = 0
-        let isFound = querying {
-            error = unsafe getaddrinfo(host, nil, &hints, &list)
-            return error == 0
-        }
-        guard isFound else {
+        let error = unsafe getaddrinfo(host, nil, &hints, &list)
+        guard error == 0 else {
             let reason = unsafe gai_strerror(error).map { unsafe String(cString: $0) } ?? "no such host"
             throw Failure("lookup \(host): \(error == EAI_NONAME ? "no such host" : reason)")
         }
@@ -228,7 +224,8 @@ package enum NameResolver {
             ? address.reversed().map { "\($0)." }.joined() + "in-addr.arpa."
             : address.reversed().map { "\(String($0 & 15, radix: 16)).\(String($0 >> 4, radix: 16))." }.joined()
                 + "ip6.arpa."
-        guard let response = try? response(for: name, type: pointerRecordType) else { return [] }
+        let found = try? querying { () throws(Failure) in try response(for: name, type: pointerRecordType) }
+        guard let response = found else { return [] }
         var names = [CChar](repeating: 0, count: maxMessageByteCount)
         let count = unsafe martlet_list_pointer_records(response, Int32(response.count), &names, Int32(names.count))
         return names.prefix(Int(count)).split(separator: 0).map { string(Array($0)) }

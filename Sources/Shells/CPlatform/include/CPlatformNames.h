@@ -6,6 +6,11 @@
 // Reads resolv.conf for the next lookup of this thread, including `getaddrinfo`, and overrides its option `edns0`.
 void martlet_prepare_resolver(bool uses_edns);
 
+// Returns whether this thread's lookup may have failed because a server rejects EDNS(0). Unless its error shows this,
+// the first server that responds within a second receives a query; with the option `rotate`, each server.
+// `martlet_prepare_resolver` must precede the next lookup.
+bool martlet_name_server_rejects_edns(void);
+
 // Returns the error of this thread's failed lookup: HOST_NOT_FOUND, TRY_AGAIN, NO_RECOVERY or NO_DATA.
 int martlet_resolver_error(void);
 
