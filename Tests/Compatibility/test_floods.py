@@ -11,7 +11,7 @@ from typing import Iterator
 
 import pytest
 
-from support.attacks import ATTACKS, FRAME_SIZE, START
+from support.attacks import ATTACKS, FRAME_SIZE, START, WINDOW
 from support.capacity import FEW_DESCRIPTORS, WITH_FEW_DESCRIPTORS, WITH_LITTLE_MEMORY, PlainServer, failure, idle_connections
 from support.checks import check, note
 from support.http2 import ACK, DATA, END_HEADERS, END_STREAM, HEADERS, PREFACE, REQUEST, SETTINGS, frame, headers, message
@@ -132,6 +132,23 @@ def test_the_last_bytes_of_many_messages() -> None:
         assert hostile.wait(lambda: streams[-1].is_closed, 120), hostile
         share = seconds / (server.cpu_seconds() - start)
         check("a put ends before half of the work for these messages", share < 0.5, share)
+
+
+def test_one_frame_releases_a_limited_number_of_responses() -> None:
+    """The core cannot be interrupted while it visits the streams with unsent messages. Only these have sent their headers."""
+    with Server() as server, HTTP2Client(server.endpoint, window=0) as hostile:
+        streams = [hostile.start_call("Lease/LeaseLeases", ends=True) for _ in range(12_000)]
+        assert hostile.ping()
+        assert wait_until(lambda: server.metric('grpc_server_handled_total{grpc_code="OK",grpc_method="LeaseLeases"') == len(streams))
+        assert hostile.ping()
+        count = sum(bool(stream.blocks) for stream in streams)
+        check("the core has at most 9,216 of the responses", 0 < count <= 9216, count)
+        hostile.window = WINDOW
+        for stream in streams:
+            stream.receive_window = WINDOW
+        hostile.send(START.removeprefix(PREFACE))
+        assert hostile.wait(lambda: all(stream.is_closed for stream in reversed(streams)), 60), hostile
+        check("all calls succeed with a window", {(stream.grpc_status[0], len(stream.messages("Lease/LeaseLeases"))) for stream in streams} == {(0, 1)})
 
 
 def test_members_and_blocks_of_gzip() -> None:

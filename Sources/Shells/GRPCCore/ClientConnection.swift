@@ -39,6 +39,9 @@ final class ClientConnection {
     var reads = Deque<(call: CallID, succeeded: Bool)>()
     /// Time in nanoseconds spent on stream messages since the connection's last turn.
     var earlyNanoseconds: UInt64 = 0
+    /// Number of assigned messages in the core, and the batches that wait for them, by slot.
+    var sendingCount = 0
+    var waitingMessages = ArrivalOrder<GRPCServer.GatheredBatch>()
     /// The value of `usedByteCount` in the server's total.
     var countedByteCount = 0
     /// The value of `closedByteCount` in the server's total.

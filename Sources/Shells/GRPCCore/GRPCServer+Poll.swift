@@ -78,14 +78,15 @@ extension GRPCServer {
         }
     }
 
-    /// Handles completed batches for at most `turnNanoseconds`. Returns the number of batches that concern the handler.
+    /// Handles completed batches for at most `turnNanoseconds`. Returns the number of batches that cause further work.
     private func completeBatches<Handler: CallHandler>(_ handler: Handler) -> Int {
         var completions = 0
         for _ in 0..<events.batchCount {
             guard let done = events.nextBatch() else { break }
-            complete(done.tag, succeeded: done.succeeded, handler)
             // Freeing the slot of a completed call is cheap, and must keep up with the arrival of calls.
-            if done.tag.event == .finish { continue }
+            let isCheap = done.tag.event == .finish && !precedesWaitingMessage(slot: done.tag.slot)
+            complete(done.tag, succeeded: done.succeeded, handler)
+            if isCheap { continue }
             completions += 1
             if isTurnOver {
                 owedCompletionCount = max(0, owedCompletionCount - completions)
@@ -119,7 +120,7 @@ extension GRPCServer {
         slots[slot].pendingCompletions -= 1
         switch event {
         case .request: requestCompleted(slot: slot, succeeded: succeeded, handler)
-        case .finish: break
+        case .finish: messageCompleted(slot: slot)
         case .close: closeCompleted(slot: slot, handler)
         case .read: readCompleted(slot: slot, succeeded: succeeded, handler)
         case .send: sendCompleted(slot: slot, succeeded: succeeded, handler)
@@ -129,6 +130,7 @@ extension GRPCServer {
     }
 
     private func closeCompleted<Handler: CallHandler>(slot: Int, _ handler: Handler) {
+        dropWaitingMessage(slot: slot)
         guard slots[slot].phase == .open else { return }
         let call = callID(ofSlot: slot)
         slots[slot].phase = .ended
@@ -163,6 +165,7 @@ extension GRPCServer {
     }
 
     private func sendCompleted<Handler: CallHandler>(slot: Int, succeeded: Bool, _ handler: Handler) {
+        messageCompleted(slot: slot)
         slots[slot].flags.remove(.sendInFlight)
         if slots[slot].flags.contains(.statusWaits) {
             slots[slot].flags.remove(.statusWaits)

@@ -136,7 +136,7 @@ extension GRPCServer {
         countEnd(slot: slot, status: StatusCode.ok.rawValue, responseByteCount: byteCount)
         var operations = MARTLET_SEND_INITIAL_METADATA | MARTLET_SEND_MESSAGE | MARTLET_SEND_STATUS
         if !slots[slot].flags.contains(.closeWatched) { operations |= MARTLET_RECEIVE_CLOSE }
-        start(operations, slot: slot, event: .finish)
+        startMessage(operations, slot: slot, event: .finish)
     }
 
     /// Ends the call with the status stored in the slot.
@@ -152,7 +152,7 @@ extension GRPCServer {
         var operations = MARTLET_SEND_MESSAGE
         if !slots[slot].flags.contains(.initialMetadataSent) { operations |= MARTLET_SEND_INITIAL_METADATA }
         slots[slot].flags.insert([.initialMetadataSent, .sendInFlight])
-        start(operations, slot: slot, event: .send)
+        startMessage(operations, slot: slot, event: .send)
     }
 }
 

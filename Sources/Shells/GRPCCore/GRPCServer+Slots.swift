@@ -136,6 +136,15 @@ struct CallSlot {
         case ended
     }
 
+    /// The state of the latest message to the client (`GRPCServer.startMessage`).
+    enum Message {
+        case none
+        /// The core is sending the message, which counts for the server or for the call's connection.
+        case unassigned, assigned
+        /// The message is in the connection's `waitingMessages`.
+        case waiting
+    }
+
     /// Operations that were started or requested.
     struct Flags: OptionSet {
         let rawValue: UInt8
@@ -167,6 +176,7 @@ struct CallSlot {
     /// Index of the slot's method in `GRPCServer.registered`; `unregistered` for all other methods.
     var registration = CallSlot.unregistered
     var flags: Flags = []
+    var message = Message.none
     /// Arrival of the call in nanoseconds on CLOCK_MONOTONIC. Only with `measuresHandling`.
     var startTime: UInt64 = 0
     /// Number of pending batches and requests. The slot is freed only at 0.

@@ -124,6 +124,8 @@ package final class GRPCServer: CallTransport {
     var turnStart: UInt64 = 0
     /// Batches that start together.
     var gatheredBatches: [GatheredBatch] = []
+    /// Number of slots whose message is `unassigned`.
+    var unassignedCount = 0
     let events: CoreEvents
     let entry: CoreEntry
 
@@ -200,6 +202,9 @@ package struct GRPCServerSettings: Sendable {
     /// Number of requests and messages after which a `poll` serves no further connection. Necessary if the handler
     /// executes them after the poll, so that their time does not end the turn.
     package var maxEventCount = Int.max
+    /// Number of a connection's messages that the core sends at a time. Further ones wait for these, even if the client
+    /// does not read them. The core needs up to 5 us for each, without an interruption.
+    package var maxSendingCount = 8192
     /// Waiting time in nanoseconds of a unary call before its cancellation is watched.
     ///
     /// Watching costs an additional completion, which most calls avoid because they receive their response earlier.
