@@ -138,6 +138,7 @@ def failing_name_server(choose_error):
 def test_a_name_server_can_reject_edns(rejection, options, sources):
     """After such a response, the C library tries no other server. A later source or search domain replaces its error."""
     member, records = single_member()
+    records += ["--local=/#/", "--server=/broken/#"]  # responds for the root, and refuses the search domain
     with name_server(records), failing_name_server(lambda query: rejection if query[11] and b"broken" not in query else SERVFAIL), \
             system_file("/etc/resolv.conf", "nameserver 127.0.0.9\nnameserver 127.0.0.1\n" + options), \
             system_file("/etc/nsswitch.conf", f"hosts: {sources}\n"), contextlib.closing(member):
