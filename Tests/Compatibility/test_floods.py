@@ -151,6 +151,17 @@ def test_one_frame_releases_a_limited_number_of_responses() -> None:
         check("all calls succeed with a window", {(stream.grpc_status[0], len(stream.messages("Lease/LeaseLeases"))) for stream in streams} == {(0, 1)})
 
 
+def test_millions_of_unread_frames_close_their_connection() -> None:
+    """The core frees the frames of reset streams without an interruption, so their number must not grow with the machine's memory."""
+    with Server() as server, HTTP2Client(server.endpoint) as hostile:
+        streams = [hostile.open(headers(hostile.grpc_fields("KV/Put")), message(b"", length=1_000_000)) for _ in range(50)]
+        hostile.socket.settimeout(60)
+        with contextlib.suppress(ConnectionError):
+            hostile.socket.sendall(b"".join(frame(DATA, 0, stream.number, b"x") for stream in streams) * 90_000)
+        hostile.socket.setblocking(False)
+        assert hostile.wait(lambda: hostile.is_closed), hostile
+
+
 def test_members_and_blocks_of_gzip() -> None:
     """etcd 3.6.14 has the same results, except that it accepts any number of blocks."""
     def with_empty_blocks(data: bytes, count: int) -> bytes:

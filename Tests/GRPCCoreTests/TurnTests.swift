@@ -323,6 +323,23 @@ import Testing
         }
     }
 
+    @Test func unreadFramesUseUpAnyBudget() throws {
+        var settings = GRPCServerSettings()
+        (settings.maxRequestByteCount, settings.maxUnreadFrameCount) = (1 << 40, 1000)
+        try withServer(settings: settings) { server, _ in
+            let connection = open(server, streamCount: 3)
+            func sendBytes(_ count: Int, stream: UInt32) {
+                let bytes: Bytes = [0, 0, 0, 0x03, 0xe8] + repeatElement(1, count: count)
+                connection.write(bytes.flatMap { Frames.frame(type: 0, flags: 0, stream: stream, [$0]) })
+            }
+            sendBytes(900, stream: 1)
+            try #require(wait(server) { $0.requestByteCount > 1 << 39 })
+            #expect(connection.readToEnd(timeoutMilliseconds: 1) == nil)
+            sendBytes(200, stream: 3)
+            #expect(connection.readToEnd()?.contains("too_much_memory") == true)
+        }
+    }
+
     @Test func incompleteMessagesCountUntilTheCoreReleasesThem() throws {
         var settings = GRPCServerSettings()
         settings.maxRequestByteCount = 2 << 20

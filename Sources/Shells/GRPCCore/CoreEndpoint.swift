@@ -1,6 +1,5 @@
 internal import CGRPC
 internal import CGRPCShim
-internal import HTTP2Filter
 internal import Primitives
 internal import Synchronization
 
@@ -20,8 +19,9 @@ final class CoreEndpoint: @unchecked Sendable {
 
     private struct State {
         var read: Read?
-        /// Input that waits for the next read.
+        /// Input that waits for the next read, and the charge for its frames.
         var input: Bytes = []
+        var extraByteCount = 0
         /// Whether all reads and writes fail from now on.
         var hasEnded = false
         var isDestroyed = false
@@ -131,17 +131,20 @@ final class CoreEndpoint: @unchecked Sendable {
 
     /// Passes input to the core, or keeps it until the core's next read.
     ///
-    /// - Parameter frameCount: The number of DATA frames in the input.
-    func put(_ fresh: Bytes, frameCount: Int, _ entry: CoreEntry) {
-        var input = fresh
+    /// - Parameter extraByteCount: The charge in bytes for the DATA frames in the input.
+    func put(_ fresh: Bytes, extraByteCount: Int, _ entry: CoreEntry) {
+        var (input, extraByteCount) = (fresh, extraByteCount)
         let (read, hasEnded) = state.withLock { state -> (Read?, Bool) in
-            if !state.input.isEmpty { input = exchange(&state.input, with: []) + input }
-            if state.read == nil, !state.hasEnded { state.input = input }
+            if !state.input.isEmpty {
+                input = exchange(&state.input, with: []) + input
+                extraByteCount += state.extraByteCount
+            }
+            if state.read == nil, !state.hasEnded { (state.input, state.extraByteCount) = (input, extraByteCount) }
             return (state.hasEnded || !input.isEmpty ? state.read.take() : nil, state.hasEnded)
         }
         guard let read else { return }
         if !hasEnded {
-            let slice = unsafe countedSlice(input, extraByteCount: frameCount * HTTP2Filter.frameReferenceByteCount)
+            let slice = unsafe countedSlice(input, extraByteCount: extraByteCount)
             unsafe grpc_slice_buffer_add(UnsafeMutablePointer(bitPattern: read.slices), slice)
         }
         entry.run(announcesCalls: true) {
