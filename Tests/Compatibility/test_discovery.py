@@ -14,7 +14,7 @@ from support.certificates import Authority, credentials
 from support.checks import check
 from support.http2 import SETTINGS, frame
 from support.names import name_server, system_file, without_ipv6, without_system_authorities
-from support.servers import ETCD, RELEASES, SERVER, Client, Server, etcd_program, free_port, is_since, wait_until
+from support.servers import ETCD, RELEASES, SERVER, Client, Server, etcd_program, free_port, is_since, run, wait_until
 
 DOMAIN = "cluster.test"
 
@@ -138,20 +138,28 @@ def failing_name_server(choose_error):
 def test_a_name_server_can_reject_edns(rejection, options, sources):
     """After such a response, the C library tries no other server. A later source or search domain replaces its error."""
     member, records = single_member()
-    records += ["--local=/#/", "--server=/broken/#"]  # responds for the root, and refuses the search domain
+    records += ["--local=/#/", "--server=/broken/#"]  # responds for all names, but refuses the search domain
     with name_server(records), failing_name_server(lambda query: rejection if query[11] and b"broken" not in query else SERVFAIL), \
             system_file("/etc/resolv.conf", "nameserver 127.0.0.9\nnameserver 127.0.0.1\n" + options), \
             system_file("/etc/nsswitch.conf", f"hosts: {sources}\n"), contextlib.closing(member):
         assert names(member.start()) == ["m1"]
 
 
-def test_a_missing_name_is_not_looked_up_again_without_edns():
-    """The check of a peer's certificate can have dozens of missing names, and must end within its handshake."""
+def test_a_missing_name_causes_no_other_queries():
+    """The check of a peer's certificate can have dozens of missing names, and must end within its handshake. Other zones can be silent."""
     queries, (member, _) = [], single_member()
     with failing_name_server(lambda query: queries.append(query) or NXDOMAIN), system_file("/etc/resolv.conf", "nameserver 127.0.0.9\n"), \
             contextlib.closing(member):
         assert member.failed_start()[0] == 1
-    assert queries and all(query[11] for query in queries)
+    assert queries and all(query[11] and b"\x07cluster\x04test" in query for query in queries)
+
+
+def test_no_queries_without_dns_among_the_sources():
+    queries = []
+    with failing_name_server(lambda query: queries.append(query) or NXDOMAIN), system_file("/etc/resolv.conf", "nameserver 127.0.0.9\n"), \
+            system_file("/etc/nsswitch.conf", "hosts: files\n"):
+        _, _, log = run(SERVER, "gateway", "start", f"--listen-addr=missing.{DOMAIN}:{free_port()}")
+    assert "no such host" in log and not queries, (log, queries)
 
 
 def test_a_start_repeats_a_query_over_tcp_that_has_no_response():

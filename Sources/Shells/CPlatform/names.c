@@ -14,32 +14,14 @@ void martlet_prepare_resolver(bool uses_edns) {
     h_errno = 0;
 }
 
-static bool next_server_rejects_edns(void) {
-    // The query requests no recursion, so that a server responds at once.
-    static const unsigned char query[] = {
-        0, 1, 0, 0, 0, 1, 0, 0, 0, 0, 0, 1,                       // header with one question and one additional record
-        0, 0, ns_t_soa, 0, ns_c_in,                               // the root
-        0, 0, ns_t_opt, 1200 >> 8, 1200 & 255, 0, 0, 0, 0, 0, 0,  // version 0 without options
-    };
-    unsigned char response[1200];
-    int length = res_send(query, sizeof(query), response, sizeof(response));
-    if (length < NS_HFIXEDSZ) return false;
-    if ((response[3] & 15) == ns_r_formerr) return true;
-    ns_msg message;
-    ns_rr record;
-    if (length > (int)sizeof(response) || ns_initparse(response, length, &message) != 0) return false;
-    // The upper bits of BADVERS are in the first byte of the OPT record's TTL (RFC 6891, 6.1.3).
-    for (int index = 0; ns_parserr(&message, ns_s_ar, index, &record) == 0; index++) {
-        if (ns_rr_type(record) == ns_t_opt) return ns_rr_ttl(record) >> 24 != 0;
-    }
-    return false;
-}
-
-bool martlet_name_server_rejects_edns(void) {
+bool martlet_may_reject_edns(const char *name) {
     if (h_errno == NO_RECOVERY) return true;
+    unsigned char response[NS_PACKETSZ * 4];
     _res.retrans = _res.retry = 1;
     for (int count = _res.options & RES_ROTATE ? _res.nscount : 1; count > 0; count--) {
-        if (next_server_rejects_edns()) return true;
+        // The library reports BADVERS as a name without data.
+        bool has_failed = res_query(name, ns_c_in, ns_t_a, response, sizeof(response)) < 0;
+        if (has_failed && (h_errno == NO_RECOVERY || h_errno == NO_DATA)) return true;
     }
     return false;
 }

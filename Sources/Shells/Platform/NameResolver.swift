@@ -29,7 +29,7 @@ package enum NameResolver {
     /// arrives or the timeouts in resolv.conf expire, and for at most two minutes.
     package static func services(_ name: String) throws(Failure) -> [ServiceRecord] {
         try waiting(for: name) { () throws(Failure) in
-            try querying { () throws(Failure) in try searching(name, systemServices) }
+            try querying(name) { () throws(Failure) in try searching(name, systemServices) }
         }
     }
 
@@ -47,12 +47,14 @@ package enum NameResolver {
     ///
     /// The library would try neither the plain query nor the next server. Its error can hide the cause, so a
     /// further query follows a failure.
-    private static func querying<Found>(_ lookUp: () throws(Failure) -> Found) throws(Failure) -> Found {
+    private static func querying<Found>(
+        _ name: String, _ lookUp: () throws(Failure) -> Found
+    ) throws(Failure) -> Found {
         martlet_prepare_resolver(usesEDNS)
         do {
             return try lookUp()
         } catch {
-            guard usesEDNS, martlet_name_server_rejects_edns() else { throw error }
+            guard usesEDNS, unsafe martlet_may_reject_edns(name) else { throw error }
             martlet_prepare_resolver(false)
             return try lookUp()
         }
@@ -99,9 +101,11 @@ package enum NameResolver {
     /// The C library finds fewer names than Go. It ignores lines of /etc/hosts.
     private static func findAddresses(of host: String) throws(Failure) -> [String] {
         let listed = HostAddress.sortedByPreference(listedAddresses(of: host))
-        if !listed.isEmpty, !prefersNameServer { return listed }
+        let sources = sources
+        if !listed.isEmpty, sources.first(where: { $0 == "dns" || $0 == "files" }) != "dns" { return listed }
         do {
-            return try querying { () throws(Failure) in try searching(host, systemAddresses) }
+            guard sources.contains("dns") else { return try searching(host, systemAddresses) }
+            return try querying(host) { () throws(Failure) in try searching(host, systemAddresses) }
         } catch {
             if listed.isEmpty { throw error }
             return listed
@@ -157,10 +161,9 @@ package enum NameResolver {
             .filter { $0.dropFirst().contains { absolute($0) == name } }.compactMap { HostAddress.canonical($0[0]) }
     }
 
-    /// Whether the name server precedes /etc/hosts (nsswitch.conf(5)).
-    private static var prefersNameServer: Bool {
-        let sources = lines(of: "/etc/nsswitch.conf").last { $0[0] == "hosts:" } ?? []
-        return sources.first { $0 == "dns" || $0 == "files" } == "dns"
+    /// The sources of addresses in their order, with their actions (nsswitch.conf(5)).
+    private static var sources: ArraySlice<String> {
+        lines(of: "/etc/nsswitch.conf").last { $0[0] == "hosts:" }?.dropFirst() ?? ["files", "dns"]
     }
 
     /// The search list without final dots (resolv.conf(5)).
@@ -224,7 +227,7 @@ package enum NameResolver {
             ? address.reversed().map { "\($0)." }.joined() + "in-addr.arpa."
             : address.reversed().map { "\(String($0 & 15, radix: 16)).\(String($0 >> 4, radix: 16))." }.joined()
                 + "ip6.arpa."
-        let found = try? querying { () throws(Failure) in try response(for: name, type: pointerRecordType) }
+        let found = try? querying(name) { () throws(Failure) in try response(for: name, type: pointerRecordType) }
         guard let response = found else { return [] }
         var names = [CChar](repeating: 0, count: maxMessageByteCount)
         let count = unsafe martlet_list_pointer_records(response, Int32(response.count), &names, Int32(names.count))

@@ -6,10 +6,10 @@
 // Reads resolv.conf for the next lookup of this thread, including `getaddrinfo`, and overrides its option `edns0`.
 void martlet_prepare_resolver(bool uses_edns);
 
-// Returns whether this thread's lookup may have failed because a server rejects EDNS(0). Unless its error shows this,
-// the first server that responds within a second receives a query; with the option `rotate`, each server.
-// `martlet_prepare_resolver` must precede the next lookup.
-bool martlet_name_server_rejects_edns(void);
+// Returns whether this thread's lookup of a name may have failed because a server rejects EDNS(0). Unless its error
+// shows this, the name is queried without the search list, with a timeout of a second; with the option `rotate`, once
+// for each server. `martlet_prepare_resolver` must precede the next lookup.
+bool martlet_may_reject_edns(const char *name);
 
 // Returns the error of this thread's failed lookup: HOST_NOT_FOUND, TRY_AGAIN, NO_RECOVERY or NO_DATA.
 int martlet_resolver_error(void);
