@@ -159,7 +159,7 @@ def test_no_queries_without_dns_among_the_sources():
     with failing_name_server(lambda query: queries.append(query) or NXDOMAIN), system_file("/etc/resolv.conf", "nameserver 127.0.0.9\n"), \
             system_file("/etc/nsswitch.conf", "hosts: files\n"):
         _, _, log = run(SERVER, "gateway", "start", f"--listen-addr=missing.{DOMAIN}:{free_port()}")
-    assert "no such host" in log and not queries, (log, queries)
+    assert "failed to resolve" in log and not queries, (log, queries)
 
 
 def test_a_start_repeats_a_query_over_tcp_that_has_no_response():
