@@ -7,6 +7,7 @@ import socketserver
 import subprocess
 import tempfile
 import threading
+import time
 
 import pytest
 
@@ -116,15 +117,21 @@ FORMERR, BADVERS, SERVFAIL, NXDOMAIN = (1, []), (0, [bytes.fromhex("00 0029 04d0
 
 @contextlib.contextmanager
 def failing_name_server(choose_error):
-    """Responds on 127.0.0.9 to each query with the error that a function returns for it."""
+    """Responds on 127.0.0.9 to each query with the error that a function returns for it. For None, forwards the query to 127.0.0.1."""
     class Handler(socketserver.BaseRequestHandler):
         def handle(self):
             query, listener = self.request
-            code, additional = choose_error(query)
+            if (error := choose_error(query)) is None:
+                with socket.socket(type=socket.SOCK_DGRAM) as upstream:
+                    upstream.settimeout(10)
+                    upstream.sendto(query, ("127.0.0.1", 53))
+                    listener.sendto(upstream.recv(4096), self.client_address)
+                return
+            code, additional = error
             header = query[:2] + bytes([0x81, 0x80 | code, 0, 1, 0, 0, 0, 0, 0, len(additional)])
             listener.sendto(header + query[12:query.index(0, 12) + 5] + b"".join(additional), self.client_address)
 
-    with socketserver.UDPServer(("127.0.0.9", 53), Handler) as server:
+    with socketserver.ThreadingUDPServer(("127.0.0.9", 53), Handler) as server:
         threading.Thread(target=server.serve_forever).start()
         try:
             yield
@@ -142,6 +149,14 @@ def test_a_name_server_can_reject_edns(rejection, options, sources):
     with name_server(records), failing_name_server(lambda query: rejection if query[11] and b"broken" not in query else SERVFAIL), \
             system_file("/etc/resolv.conf", "nameserver 127.0.0.9\nnameserver 127.0.0.1\n" + options), \
             system_file("/etc/nsswitch.conf", f"hosts: {sources}\n"), contextlib.closing(member):
+        assert names(member.start()) == ["m1"]
+
+
+def test_a_repetition_without_edns_has_the_usual_timeout():
+    """The query that detects the rejection waits only a second."""
+    member, records = single_member()
+    with name_server(records), failing_name_server(lambda query: BADVERS if query[11] else time.sleep(1.3)), \
+            system_file("/etc/resolv.conf", "nameserver 127.0.0.9\n"), contextlib.closing(member):
         assert names(member.start()) == ["m1"]
 
 

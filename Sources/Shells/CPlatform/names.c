@@ -17,13 +17,18 @@ void martlet_prepare_resolver(bool uses_edns) {
 bool martlet_may_reject_edns(const char *name) {
     if (h_errno == NO_RECOVERY) return true;
     unsigned char response[NS_PACKETSZ * 4];
+    // `res_init` would keep the changed values.
+    int timeout = _res.retrans, attempt_count = _res.retry;
     _res.retrans = _res.retry = 1;
-    for (int count = _res.options & RES_ROTATE ? _res.nscount : 1; count > 0; count--) {
+    bool may_reject = false;
+    for (int count = _res.options & RES_ROTATE ? _res.nscount : 1; count > 0 && !may_reject; count--) {
         // The library reports BADVERS as a name without data.
         bool has_failed = res_query(name, ns_c_in, ns_t_a, response, sizeof(response)) < 0;
-        if (has_failed && (h_errno == NO_RECOVERY || h_errno == NO_DATA)) return true;
+        may_reject = has_failed && (h_errno == NO_RECOVERY || h_errno == NO_DATA);
     }
-    return false;
+    _res.retrans = timeout;
+    _res.retry = attempt_count;
+    return may_reject;
 }
 
 int martlet_resolver_error(void) { return h_errno; }
