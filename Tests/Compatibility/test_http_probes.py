@@ -10,7 +10,7 @@ import tempfile
 import time
 
 from support.checks import check
-from support.servers import ETCD, SERVER, Client, Server, free_port
+from support.servers import ETCD, SERVER, Client, Server, free_port, run
 
 
 def test_unknown_paths_and_methods():
@@ -45,6 +45,12 @@ def test_debug_variables():
           and raft["progress"][raft["id"]]["state"] == "StateReplicate", raft)
     memory = ours.get("memstats", {})
     check("/debug/vars has memory statistics", set(memory) <= set(etcd["memstats"]) and 0 < memory.get("HeapAlloc", 0) <= memory["HeapSys"], memory)
+
+
+def test_memory_statistics_do_not_lock_the_heap():
+    """`mallinfo2` visits each free block while the loop cannot allocate. A stranger can leave millions, and depose a leader with /debug/vars."""
+    imports = run("nm", "--dynamic", "--undefined-only", SERVER)[1]
+    assert "malloc_trim" in imports and "mallinfo" not in imports
 
 
 def test_profiles():

@@ -12,9 +12,3 @@ int martlet_keep_freed_memory(size_t byte_count) {
 void martlet_disable_fast_bins(void) { mallopt(M_MXFAST, 0); }
 
 void martlet_return_freed_memory(void) { malloc_trim(0); }
-
-void martlet_heap_statistics(size_t *allocated, size_t *reserved) {
-    struct mallinfo2 info = mallinfo2();
-    *allocated = info.uordblks + info.hblkhd;
-    *reserved = info.arena + info.hblkhd;
-}

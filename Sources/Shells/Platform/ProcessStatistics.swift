@@ -63,6 +63,18 @@ package struct ProcessStatistics: Sendable {
         return (value("InOctets"), value("OutOctets"))
     }
 
+    /// Size in bytes of the resident memory without files, and of the private writable memory; 0 if they are unknown.
+    ///
+    /// They approximate the heap. `mallinfo2` would visit each free block while no thread can allocate, and a client
+    /// can leave millions.
+    package static var heapByteCounts: (used: Int, reserved: Int) {
+        // The fields are size, resident, shared, text, lib and data, in pages (proc_pid_statm(5)).
+        let pages = (read("/proc/self/statm") ?? "").split(separator: " ").map { Int($0) ?? 0 }
+        guard pages.count > 5 else { return (0, 0) }
+        let (used, pageByteCount) = (max(0, pages[1] - pages[2]), sysconf(Int32(_SC_PAGESIZE)))
+        return (used * pageByteCount, max(used, pages[5]) * pageByteCount)
+    }
+
     /// The command line including the program's name; empty if it cannot be read.
     package static var commandLine: [String] {
         let text = read("/proc/self/cmdline") ?? ""

@@ -12,6 +12,3 @@ void martlet_disable_fast_bins(void);
 
 // Returns the free pages of all heaps to the system. Each heap is locked in turn.
 void martlet_return_freed_memory(void);
-
-// Reads the number of allocated bytes, and the number of bytes obtained from the system.
-void martlet_heap_statistics(size_t *allocated, size_t *reserved);

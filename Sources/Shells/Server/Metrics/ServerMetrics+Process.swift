@@ -45,7 +45,7 @@ enum ProcessVariables {
     /// The variables of every Go program, and etcd's `file_descriptor_limit`. `memstats` contains only the fields of
     /// Go's that have an equivalent here.
     static var all: [JSONMember] {
-        let heap = HeapStatistics()
+        let heap = ProcessStatistics.heapByteCounts
         let process = ProcessStatistics()
         return [
             JSONMember("cmdline", .array(ProcessStatistics.commandLine.map { .string(text: $0) })),
@@ -53,12 +53,12 @@ enum ProcessVariables {
             JSONMember(
                 "memstats",
                 .object([
-                    JSONMember("Alloc", .number(heap.allocatedByteCount)),
+                    JSONMember("Alloc", .number(heap.used)),
                     JSONMember("Sys", .number(process.residentByteCount ?? 0)),
-                    JSONMember("HeapAlloc", .number(heap.allocatedByteCount)),
-                    JSONMember("HeapSys", .number(heap.reservedByteCount)),
-                    JSONMember("HeapIdle", .number(heap.reservedByteCount - heap.allocatedByteCount)),
-                    JSONMember("HeapInuse", .number(heap.allocatedByteCount)),
+                    JSONMember("HeapAlloc", .number(heap.used)),
+                    JSONMember("HeapSys", .number(heap.reserved)),
+                    JSONMember("HeapIdle", .number(heap.reserved - heap.used)),
+                    JSONMember("HeapInuse", .number(heap.used)),
                 ])),
         ]
     }
