@@ -169,6 +169,17 @@ def test_a_missing_name_causes_no_other_queries():
     assert queries and all(query[11] and b"\x07cluster\x04test" in query for query in queries)
 
 
+def test_each_name_of_a_peer_is_looked_up_with_edns(tmp_path):
+    """One thread looks up all names of a certificate."""
+    authority, queries, port = Authority(str(tmp_path)), [], free_port()
+    certificate, key = authority.issue("peer", hosts=", ".join(f"DNS:m{number}.{DOMAIN}" for number in range(4)))
+    flags = [f"--listen-peer-urls=https://127.0.0.1:{port}", f"--peer-cert-file={certificate}", f"--peer-key-file={key}",
+             f"--peer-trusted-ca-file={authority.certificate}", "--peer-client-cert-auth"]
+    with failing_name_server(lambda query: queries.append(query) or NXDOMAIN), system_file("/etc/resolv.conf", "nameserver 127.0.0.9\n"), Server(flags=flags):
+        assert run("curl", "-k", "--cert", certificate, "--key", key, f"https://127.0.0.1:{port}/version")[0] != 0
+    assert any(b"\x02m3" in query for query in queries) and all(query[11] for query in queries)
+
+
 def test_no_queries_without_dns_among_the_sources():
     queries = []
     with failing_name_server(lambda query: queries.append(query) or NXDOMAIN), system_file("/etc/resolv.conf", "nameserver 127.0.0.9\n"), \

@@ -10,6 +10,8 @@
 #include <sys/socket.h>
 
 void martlet_prepare_resolver(bool uses_edns) {
+    // `res_init` would regard the option as a part of the file, and the next lookup would drop it when it reloads.
+    _res.options &= ~RES_USE_EDNS0;
     if (res_init() == 0) _res.options = uses_edns ? _res.options | RES_USE_EDNS0 : _res.options & ~RES_USE_EDNS0;
     h_errno = 0;
 }
