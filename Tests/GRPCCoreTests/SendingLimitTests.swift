@@ -59,8 +59,10 @@ import Testing
             connection.write(streamWindow(100))
             expect(Counts(calls: method == .echo ? 0 : 20), server)
             var received: Bytes = []
+            var lengths: [Int] { Frames.frames(received).filter { $0.type == 0 }.map(\.length) }
+            while lengths.count < 20, let more = connection.read(), !more.isEmpty { received += more }
             while let more = connection.read(timeoutMilliseconds: 0), !more.isEmpty { received += more }
-            #expect(Frames.frames(received).filter { $0.type == 0 }.map(\.length) == Self.streams.map { _ in 6 })
+            #expect(lengths == Self.streams.map { _ in 6 })
         }
     }
 
