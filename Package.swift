@@ -14,6 +14,7 @@ func modules() -> [Target] {
         // Everything that decides about data or access: pure, synchronous and deterministic
         core("HTTP2Filter", uses: "Primitives CNghttp2 DequeModule"),
         core("X509", uses: "Primitives"),
+        core("DNS", uses: "Primitives"),
         core("Store", uses: "Environment"),
         core("RaftStorage", uses: "Environment EtcdMessages"),
         core("Raft", uses: "Environment EtcdMessages DequeModule"),
@@ -28,7 +29,7 @@ func modules() -> [Target] {
         core("Configuration", uses: "Replica"),
 
         // Threads, sockets, files and clocks
-        shell("Platform", uses: "Environment CPlatform"),
+        shell("Platform", uses: "Environment DNS CPlatform"),
         shell("Edge", uses: "Platform X509 HTTP2Filter HTTPMessages HeapModule NIOCore"),
         shell("GRPCCore", uses: "Edge EtcdMessages CGRPCShim"),
         shell("HTTP", uses: "Edge CGRPCShim NIOHTTP1 NIOWebSocket"),
@@ -56,6 +57,7 @@ func tests() -> [Target] {
         tests(of: "EtcdMessages", use: "Environment GoldenData"),
         tests(of: "HTTP2Filter", use: "Environment AllocationCounting"),
         tests(of: "X509"),
+        tests(of: "DNS"),
         tests(of: "Store", use: "SimulatedPlatform Platform GoldenData"),
         tests(of: "RaftStorage", use: "SimulatedPlatform GoldenData"),
         tests(of: "Raft", use: "Simulation"),
@@ -95,7 +97,7 @@ func cLibraries() -> [Target] {
         .target(name: "CEtcdMessages", dependencies: ["CProtobufC"], path: "Sources/Base/CEtcdMessages"),
         .target(
             name: "CPlatform", dependencies: ["COpenSSL"], path: "Sources/Shells/CPlatform",
-            linkerSettings: [.linkedLibrary("resolv"), .linkedLibrary("crypt")]),
+            linkerSettings: [.linkedLibrary("crypt")]),
         .target(name: "CGRPCShim", dependencies: ["CGRPC"], path: "Sources/Shells/CGRPCShim", linkerSettings: gRPC),
     ]
 }

@@ -1,6 +1,7 @@
 """Starts members that find each other through the SRV records of a name server (dnsmasq) or the keys of a real etcd."""
 import contextlib
 import os
+import select
 import shutil
 import socket
 import socketserver
@@ -112,7 +113,7 @@ def test_godebug_disables_edns(settings, record_count):
 
 
 # The code in the header, and the additional records (RFC 6891, sections 6.1.3 and 7).
-FORMERR, BADVERS, SERVFAIL, NXDOMAIN = (1, []), (0, [bytes.fromhex("00 0029 04d0 01000000 0000")]), (2, []), (3, [])
+FORMERR, BADVERS, SERVFAIL, NXDOMAIN, NOTAUTH = (1, []), (0, [bytes.fromhex("00 0029 04d0 01000000 0000")]), (2, []), (3, []), (9, [])
 
 
 @contextlib.contextmanager
@@ -143,7 +144,6 @@ def failing_name_server(choose_error):
     (FORMERR, "", "files dns"), (FORMERR, "options edns0\n", "files dns"), (FORMERR, "", "dns files"), (BADVERS, "", "files dns"),
     (FORMERR, "options rotate\n", "dns files"), (FORMERR, "nameserver 127.0.0.9\nsearch broken\noptions ndots:5\n", "files dns")])
 def test_a_name_server_can_reject_edns(rejection, options, sources):
-    """After such a response, the C library tries no other server. A later source or search domain replaces its error."""
     member, records = single_member()
     records += ["--local=/#/", "--server=/broken/#"]  # responds for all names, but refuses the search domain
     with name_server(records), failing_name_server(lambda query: rejection if query[11] and b"broken" not in query else SERVFAIL), \
@@ -152,21 +152,63 @@ def test_a_name_server_can_reject_edns(rejection, options, sources):
         assert names(member.start()) == ["m1"]
 
 
-def test_a_repetition_without_edns_has_the_usual_timeout():
-    """The query that detects the rejection waits only a second."""
+def test_the_only_name_server_can_reject_edns():
+    """Releases of etcd that were built with Go 1.18 or older send no EDNS(0)."""
     member, records = single_member()
-    with name_server(records), failing_name_server(lambda query: BADVERS if query[11] else time.sleep(1.3)), \
+    with name_server(records), failing_name_server(lambda query: BADVERS if query[11] else None), \
             system_file("/etc/resolv.conf", "nameserver 127.0.0.9\n"), contextlib.closing(member):
         assert names(member.start()) == ["m1"]
+
+
+# The response of the first name server to a query, and resolv.conf. Nothing responds over TCP at 127.0.0.8.
+BOTH_SERVERS = "nameserver 127.0.0.9\nnameserver 127.0.0.1\n"
+RESOLVERS = {
+    "only the search domain rejects EDNS(0)": (lambda query: NXDOMAIN if b"cluster" not in query else FORMERR if query[11] else None, BOTH_SERVERS),
+    "FORMERR for all queries": (lambda _: FORMERR, BOTH_SERVERS),
+    "NOTAUTH": (lambda _: NOTAUTH, BOTH_SERVERS),
+    "CRLF and indentation": (lambda _: None, "  nameserver 127.0.0.9\r\nnameserver 127.0.0.8\n"),
+    "a silent server with TCP": (lambda _: None, "nameserver 127.0.0.8\nnameserver 127.0.0.1\noptions use-vc timeout:1\n")}
+
+
+@pytest.mark.parametrize("case", RESOLVERS)
+def test_name_servers_that_etcd_tolerates(case):
+    """GODEBUG selects the resolver of etcd's releases also in a build with the C library."""
+    respond, text = RESOLVERS[case]
+    with name_server([f"--host-record=m1.{DOMAIN},127.0.0.7", "--local=/#/"]), failing_name_server(respond), \
+            system_file("/etc/resolv.conf", f"search {DOMAIN}\n{text}"), socket.create_server(("127.0.0.8", 53)):
+        for binary in (ETCD, SERVER):
+            with socket.create_server(("127.0.0.7", 0)) as peer:
+                url = f"http://127.0.0.1:{free_port()}"
+                member = DiscoveredMember("m0", url, ["--initial-cluster", f"m0={url},m1=http://m1:{peer.getsockname()[1]}", "--election-timeout=3000"], binary)
+                member.command[:0] = ["env", "GODEBUG=netdns=go"]
+                with contextlib.closing(member):
+                    member.launch()
+                    check(f"{case}: {os.path.basename(binary)} finds its peer", select.select([peer], [], [], 20)[0], member.log_tail())
+
+
+def test_a_module_of_the_c_library_can_know_a_name(tmp_path):
+    """Distributions build etcd with the C library."""
+    source = os.path.join(os.path.dirname(__file__), "support", "name_module.c")
+    subprocess.run(["clang", "-shared", "-fPIC", "-o", tmp_path / "libnss_sample.so.2", source], check=True)
+    queries, url = [], f"http://127.0.0.1:{free_port()}"
+    with failing_name_server(lambda query: queries.append(query) or NXDOMAIN), system_file("/etc/resolv.conf", "nameserver 127.0.0.9\n"), \
+            system_file("/etc/nsswitch.conf", "hosts: files dns sample\n"), socket.create_server(("127.0.0.7", 0)) as peer:
+        member = DiscoveredMember("m0", url, ["--initial-cluster", f"m0={url},m1=http://m1.local:{peer.getsockname()[1]}"])
+        member.command[:0] = ["env", f"LD_LIBRARY_PATH={tmp_path}"]
+        with contextlib.closing(member):
+            member.launch()
+            check("a member finds its peer", select.select([peer], [], [], 20)[0], member.log_tail())
+    check("the C library sends no queries, which would lack EDNS(0)", queries and all(query[11] for query in queries), queries)
 
 
 def test_a_missing_name_causes_no_other_queries():
     """The check of a peer's certificate can have dozens of missing names, and must end within its handshake. Other zones can be silent."""
     queries, (member, _) = [], single_member()
-    with failing_name_server(lambda query: queries.append(query) or NXDOMAIN), system_file("/etc/resolv.conf", "nameserver 127.0.0.9\n"), \
+    with failing_name_server(lambda query: queries.append(query) or NXDOMAIN), system_file("/etc/resolv.conf", "nameserver 127.0.0.9\nsearch a b\n"), \
             contextlib.closing(member):
         assert member.failed_start()[0] == 1
     assert queries and all(query[11] and b"\x07cluster\x04test" in query for query in queries)
+    assert len(queries) == len({query[12:] for query in queries})
 
 
 def test_each_name_of_a_peer_is_looked_up_with_edns(tmp_path):

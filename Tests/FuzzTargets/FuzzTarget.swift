@@ -8,7 +8,7 @@ import Primitives
 /// `Fuzz/run` searches for new inputs, and `FuzzTargetsTests` replays the stored ones.
 package enum FuzzTarget: String, CaseIterable, Sendable {
     case messages, wal, bolt, snap, peer, certificates, users
-    case gateway, http, streams, yaml, index, backup, replica, http2, hpack, tls, bootstrap, inflate
+    case gateway, http, streams, yaml, index, backup, replica, http2, hpack, tls, bootstrap, inflate, dns
 
     /// Creates the values that all inputs share, so that their cost is not charged to the first input.
     package func prepare() {
@@ -38,6 +38,7 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
         case .http2: fuzzHTTP2(choices, traffic)
         case .hpack: fuzzHPACK(choices, traffic)
         case .inflate: fuzzInflate(choices, traffic)
+        case .dns: fuzzDNS(choices, traffic)
         case .bootstrap: fuzzBootstrap(choices, traffic)
         }
         // A target may generate bytes that it does not send.
@@ -52,7 +53,7 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
         switch self {
         case .messages, .snap, .peer, .gateway, .http: 1 << 20
         case .streams: 2 << 20
-        case .http2, .hpack, .inflate: 4 << 20
+        case .http2, .hpack, .inflate, .dns: 4 << 20
         case .wal, .bolt, .certificates, .users, .yaml, .index: 16 << 20
         case .tls: 4 << 20
         case .backup, .replica, .bootstrap: 64 << 20

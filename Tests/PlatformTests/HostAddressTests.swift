@@ -1,3 +1,4 @@
+import DNS
 import Platform
 import Testing
 
@@ -8,6 +9,13 @@ import Testing
     ])
     func addressesAndNames(host: String, isNumeric: Bool) {
         #expect(HostAddress.isNumeric(host) == isNumeric)
+    }
+
+    @Test func numericAddressesNeedNoLookup() throws {
+        #expect(try NameResolver.address(of: "127.0.0.1") == "127.0.0.1")
+        #expect(try NameResolver.address(of: "::1") == "::1")
+        #expect(throws: LookupError("no such name", .noSuchHost)) { try NameResolver.address(of: "no such name") }
+        #expect(!NameResolver.host("127.0.0.1\0.test", hasAddress: "127.0.0.1"))
     }
 
     @Test func spellings() {

@@ -1,4 +1,4 @@
-import Platform
+import DNS
 import Testing
 
 @testable import Server
@@ -11,12 +11,12 @@ import Testing
         try flags.parse(arguments)
         return try GatewayFlags(
             flags,
-            lookUp: { (name) throws(NameResolver.Failure) in
-                guard let found = records[name] else { throw NameResolver.Failure("lookup \(name): no such host") }
+            lookUp: { (name) throws(LookupError) in
+                guard let found = records[name] else { throw LookupError(name, .noSuchHost) }
                 return found
             },
-            resolve: { (host) throws(NameResolver.Failure) in
-                if host == "nowhere" { throw NameResolver.Failure("no such host") }
+            resolve: { (host) throws(LookupError) in
+                if host == "nowhere" { throw LookupError(host, .noSuchHost) }
                 return host == "localhost" ? ["127.0.0.1", "::1"] : [host]
             }, verify: { $0.host == "bad.x.test." ? "EOF" : nil })
     }

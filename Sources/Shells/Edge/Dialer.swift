@@ -1,3 +1,4 @@
+internal import DNS
 internal import Glibc
 package import HTTPMessages
 internal import Platform
@@ -121,7 +122,7 @@ private final class Dial {
         }
     }
 
-    private func resolved(_ result: Result<[String], NameResolver.Failure>, _ port: Int) {
+    private func resolved(_ result: Result<[String], LookupError>, _ port: Int) {
         if case .failure(let error) = result { firstError = .dial(address: "tcp", .failedLookup(error.description)) }
         let port = UInt16(clamping: port)
         remaining =

@@ -1,3 +1,4 @@
+internal import DNS
 internal import Glibc
 internal import Platform
 

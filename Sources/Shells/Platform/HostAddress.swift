@@ -1,3 +1,4 @@
+internal import DNS
 internal import Glibc
 internal import Primitives
 
@@ -11,6 +12,8 @@ package enum HostAddress {
 
     /// Returns the 4 or 16 bytes of a numeric address without its zone; nil for a name. An IPv4-mapped address has 4.
     static func bytes(_ address: String) -> Bytes? {
+        // The C library would end the text at a zero byte.
+        guard !address.utf8.contains(0) else { return nil }
         let text = String(address.prefix { $0 != "%" })
         var bytes = Bytes(repeating: 0, count: 16)
         if unsafe inet_pton(AF_INET, text, &bytes) == 1 { return Bytes(bytes.prefix(4)) }
@@ -20,11 +23,16 @@ package enum HostAddress {
 
     /// Returns a numeric address in its usual spelling (RFC 5952), with its zone; nil for a name.
     package static func canonical(_ address: String) -> String? {
+        bytes(address).flatMap(text).map { $0 + address.drop { $0 != "%" } }
+    }
+
+    /// Returns the text of an address with 4 or 16 bytes.
+    static func text(of bytes: Bytes) -> String? {
         var text = Bytes(repeating: 0, count: Int(INET6_ADDRSTRLEN))
-        guard let bytes = bytes(address),
-            unsafe inet_ntop(bytes.count == 4 ? AF_INET : AF_INET6, bytes, &text, socklen_t(text.count)) != nil
-        else { return nil }
-        return Bytes(text.prefix { $0 != 0 }).text + address.drop { $0 != "%" }
+        guard unsafe inet_ntop(bytes.count == 4 ? AF_INET : AF_INET6, bytes, &text, socklen_t(text.count)) != nil else {
+            return nil
+        }
+        return Bytes(text.prefix { $0 != 0 }).text
     }
 
     /// Returns the addresses that a connection to a numeric address tries. As in Go, `::` also denotes the local system
@@ -43,11 +51,13 @@ package enum HostAddress {
     /// The destination is an address for documentation (RFC 5737). It is routed like any other internet address.
     package static var `default`: String? { source(for: "198.51.100.1") }
 
-    /// Returns addresses in the order of Go's resolver, as far as it selects one of a family: loopback addresses first,
-    /// and those without a route last (RFC 6724, section 6, rules 1 and 8).
+    /// Returns numeric addresses in the order in which they should be tried.
     static func sortedByPreference(_ addresses: [String]) -> [String] {
-        let ranks = addresses.map { source(for: $0) == nil ? 2 : isLoopback($0) ? 0 : 1 }
-        return (0...2).flatMap { rank in zip(addresses, ranks).filter { $0.1 == rank }.map(\.0) }
+        guard addresses.count > 1 else { return addresses }
+        let ranked = addresses.compactMap { text in
+            bytes(text).map { (text: text, rank: DestinationRank($0, source: source(for: text).flatMap(bytes))) }
+        }
+        return ranked.sorted { $0.rank < $1.rank }.map(\.text)
     }
 
     private static func isLoopback(_ host: String) -> Bool {
@@ -59,20 +69,34 @@ package enum HostAddress {
     ///
     /// No packet is sent: connecting a datagram socket only selects a route.
     private static func source(for destination: String) -> String? {
+        guard let descriptor = try? connect(to: destination, port: 53, usesTCP: false) else { return nil }
+        defer { close(descriptor) }
+        var name = sockaddr_storage()
+        return unsafe withUnsafeMutableBytes(of: &name) { name in
+            var entry = unsafe addrinfo()
+            unsafe entry.ai_addr = name.baseAddress?.assumingMemoryBound(to: sockaddr.self)
+            unsafe entry.ai_addrlen = socklen_t(name.count)
+            return unsafe getsockname(descriptor, entry.ai_addr, &entry.ai_addrlen) == 0 ? text(of: entry) : nil
+        }
+    }
+
+    /// Returns a socket that does not block, and is connected to a numeric address or has begun its handshake.
+    static func connect(to address: String, port: UInt16, usesTCP: Bool) throws(LookupError.Reason) -> Int32 {
         var hints = unsafe addrinfo()
         unsafe hints.ai_flags = AI_NUMERICHOST
         var list: UnsafeMutablePointer<addrinfo>?
-        guard unsafe getaddrinfo(destination, "53", &hints, &list) == 0, var entry = unsafe list?.pointee else {
-            return nil
+        guard unsafe getaddrinfo(address, String(port), &hints, &list) == 0, let entry = unsafe list?.pointee else {
+            throw .system("invalid address")
         }
         defer { unsafe freeaddrinfo(list) }
-        let descriptor = unsafe socket(entry.ai_family, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-        guard descriptor >= 0 else { return nil }
+        let type = (usesTCP ? SOCK_STREAM : SOCK_DGRAM).rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue
+        let descriptor = unsafe socket(entry.ai_family, Int32(type), 0)
+        guard descriptor >= 0 else { throw .system(SystemError.text(errno)) }
+        if unsafe Glibc.connect(descriptor, entry.ai_addr, entry.ai_addrlen) == 0 || errno == EINPROGRESS {
+            return descriptor
+        }
         defer { close(descriptor) }
-        guard unsafe connect(descriptor, entry.ai_addr, entry.ai_addrlen) == 0,
-            unsafe getsockname(descriptor, entry.ai_addr, &entry.ai_addrlen) == 0
-        else { return nil }
-        return unsafe text(of: entry)
+        throw .system(SystemError.text(errno))
     }
 
     /// Returns the numeric address in a result of `getaddrinfo`.

@@ -41,7 +41,7 @@ package final class Gateway: Sendable {
     /// Starts to accept connections. As in Go, a name with several addresses selects one of IPv4.
     ///
     /// - Returns: The port, which the system chooses for 0.
-    /// - Throws: `NameResolver.Failure`, or an `IOError` if the address is not available.
+    /// - Throws: `LookupError`, or an `IOError` if the address is not available.
     @discardableResult
     package func listen(host: String, port: UInt16) throws -> UInt16 {
         let bootstrap = ServerBootstrap(group: group)

@@ -1,3 +1,4 @@
+internal import DNS
 internal import Edge
 internal import Glibc
 internal import HTTPMessages
@@ -45,8 +46,8 @@ struct GatewayFlags {
     ///   - verify: Connects to an endpoint. Returns the reason if that fails.
     /// - Throws: `ConfigurationError` with etcd's message.
     init(
-        _ flags: FlagSet, lookUp: (String) throws(NameResolver.Failure) -> [ServiceRecord] = NameResolver.services,
-        resolve: (String) throws(NameResolver.Failure) -> [String] = NameResolver.addresses,
+        _ flags: FlagSet, lookUp: (String) throws(LookupError) -> [ServiceRecord] = NameResolver.services,
+        resolve: (String) throws(LookupError) -> [String] = NameResolver.addresses,
         verify: (GatewayEndpoint) -> String? = failure(connectingTo:)
     ) throws(ConfigurationError) {
         let address = flags.text("listen-addr")
@@ -115,14 +116,14 @@ struct GatewayFlags {
 
     /// Returns the endpoints in the SRV records, and whether they use TLS.
     private static func discover(
-        _ flags: FlagSet, _ lookUp: (String) throws(NameResolver.Failure) -> [ServiceRecord]
+        _ flags: FlagSet, _ lookUp: (String) throws(LookupError) -> [ServiceRecord]
     ) throws(ConfigurationError) -> [(endpoint: GatewayEndpoint, isSecure: Bool)] {
         let (domain, suffix) = (flags.text("discovery-srv"), flags.text("discovery-srv-name"))
         var endpoints: [(GatewayEndpoint, Bool)] = []
         var failures: [String] = []
         for base in ["etcd-client-ssl", "etcd-client"] {
             let service = "_\(base)\(suffix.isEmpty ? "" : "-\(suffix)")._tcp.\(domain)"
-            do throws(NameResolver.Failure) {
+            do throws(LookupError) {
                 for record in try lookUp(service) {
                     // The final dot keeps the name out of the search domains.
                     let endpoint = GatewayEndpoint(

@@ -1,3 +1,4 @@
+internal import DNS
 internal import Logging
 internal import Node
 internal import PeerTransport
