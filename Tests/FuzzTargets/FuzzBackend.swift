@@ -47,6 +47,11 @@ final class FuzzBackend {
         let count = nghttp2_session_mem_recv(session, input, input.count)
         assertAlways(count == input.count, "the backend rejects its input: \(count)")
         defer { input = [] }
+        // Like the core, the gRPC backend returns all bytes of a stream once it has read them.
+        for id in kind == .grpc ? openStreams : [] {
+            let unreturnedCount = nghttp2_session_get_stream_effective_recv_data_length(session, id)
+            if unreturnedCount > 0 { grant(id, byteCount: Int(unreturnedCount)) }
+        }
         var output: Bytes = []
         var start: UnsafePointer<UInt8>?
         while case let count = nghttp2_session_mem_send(session, &start), count != 0 {

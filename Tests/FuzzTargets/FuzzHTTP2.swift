@@ -46,7 +46,8 @@ private final class FilteredConnection {
         let stream = open.isEmpty ? nil : choices.pick(open)
         switch choices.below(20) {
         case 0...2: client.open()
-        case 3...5: stream.map(client.sendData)
+        case 3, 4: stream.map(client.sendData)
+        case 5: stream.map(client.sendShortFrames)
         case 6: stream.map(choices.oneIn(2) ? client.reset : client.end)
         case 7: client.grant(choices.oneIn(2) ? nil : stream, byteCount: 1 + client.length())
         case 8: client.changeSettings()

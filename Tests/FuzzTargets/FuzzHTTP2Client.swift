@@ -109,6 +109,15 @@ final class FuzzHTTP2Client {
         writeData(stream, maxCount: choices.oneIn(2) ? length() : .max, ends: choices.oneIn(8))
     }
 
+    /// Sends so many frames that the filter joins them.
+    func sendShortFrames(_ stream: FuzzStream) {
+        let count = choices.pick([1, 7, 900])
+        for _ in 0..<12 where !stream.isRequestEnded && stream.sentByteCount < 500_000 {
+            if stream.unsent.isEmpty { addMessage(stream) }
+            writeData(stream, maxCount: count, ends: false)
+        }
+    }
+
     /// Sends the rest of the current message.
     func flush(_ stream: FuzzStream) {
         while !stream.unsent.isEmpty, !stream.isRequestEnded { writeData(stream, maxCount: .max, ends: false) }

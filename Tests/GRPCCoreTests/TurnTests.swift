@@ -323,20 +323,25 @@ import Testing
         }
     }
 
-    @Test func unreadFramesUseUpAnyBudget() throws {
-        var settings = GRPCServerSettings()
-        (settings.maxRequestByteCount, settings.maxUnreadFrameCount) = (1 << 40, 1000)
-        try withServer(settings: settings) { server, _ in
-            let connection = open(server, streamCount: 3)
-            func sendBytes(_ count: Int, stream: UInt32) {
-                let bytes: Bytes = [0, 0, 0, 0x03, 0xe8] + repeatElement(1, count: count)
-                connection.write(bytes.flatMap { Frames.frame(type: 0, flags: 0, stream: stream, [$0]) })
+    /// The filter joins these frames, and relies on the core's window updates to release the last ones.
+    @Test(arguments: [0, 1, 3, 100, 9000], [1, 5, 7, 8191])
+    func messagesInShortFramesArrive(messageByteCount: Int, frameByteCount: Int) throws {
+        try withServer { server, _ in
+            let connection = RawConnection(port: server.port)
+            connection.write(Frames.preface + Frames.settings + Frames.headers(path: TestMethod.stream.path, stream: 1))
+            let prefix = [0, 0, 0, UInt8(messageByteCount >> 8), UInt8(messageByteCount & 0xFF)]
+            let message = prefix + Bytes(repeating: 1, count: messageByteCount)
+            var total = 0
+            for count in [1, 8, 9, 10, 2, 30] {
+                let bytes = Bytes(repeatElement(message, count: count).joined())
+                let chunks = stride(from: 0, to: bytes.count, by: frameByteCount).map {
+                    bytes[$0...].prefix(frameByteCount)
+                }
+                connection.write(chunks.flatMap { Frames.frame(type: 0, flags: 0, stream: 1, Bytes($0)) })
+                total += count
+                let expected = total
+                try #require(server.wait { $0.messages == expected })
             }
-            sendBytes(900, stream: 1)
-            try #require(wait(server) { $0.requestByteCount > 1 << 39 })
-            #expect(connection.readToEnd(timeoutMilliseconds: 1) == nil)
-            sendBytes(200, stream: 3)
-            #expect(connection.readToEnd()?.contains("too_much_memory") == true)
         }
     }
 

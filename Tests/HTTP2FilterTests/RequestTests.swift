@@ -109,33 +109,6 @@ import Testing
         #expect(harness.takeOutput() == [.reset(5, .refusedStream)])
     }
 
-    /// The core returns a long message to the window before it has arrived.
-    @Test(arguments: [true, false]) func unreadFramesCountUntilTheEndOfTheirStream(areOneMessage: Bool) {
-        let harness = Harness()
-        harness.connect(.grpc, stream: 1)
-        let before = harness.filter.usedByteCount
-        let contents = areOneMessage ? message(995).map { [$0] } : Array(repeating: message(0), count: 1000)
-        let update = Frame.windowUpdate(1, UInt32(contents.joined().count))
-        if areOneMessage { harness.forward(from: .grpc, update) }
-        for content in contents { harness.send(.data(1, content)) }
-        if !areOneMessage { harness.forward(from: .grpc, update) }
-        #expect(harness.filter.usedByteCount - before > 990 * HTTP2Filter.frameReferenceByteCount)
-        harness.send(.reset(1, .cancel))
-        #expect(harness.filter.usedByteCount == 0)
-    }
-
-    /// - Parameter backlog: Number of messages by which the core is behind the client.
-    @Test(arguments: [0, 50]) func aLongStreamCountsOnlyItsBacklog(backlog: Int) {
-        let harness = Harness()
-        harness.connect(.grpc, stream: 1)
-        let before = harness.filter.usedByteCount
-        for number in 0..<3000 {
-            harness.send(.data(1, message(10)))
-            if number >= backlog { harness.forward(from: .grpc, .windowUpdate(1, 15)) }
-        }
-        #expect(harness.filter.usedByteCount - before <= 2 * backlog * HTTP2Filter.frameReferenceByteCount)
-    }
-
     @Test func endedStreamsLeaveNoLargeTables() {
         let harness = Harness()
         let ids = stride(from: UInt32(1), to: 20_000, by: 2)

@@ -58,7 +58,9 @@ package struct FilterSettings: Sendable {
     /// The initial window of a stream that a backend must announce, in bytes.
     package static var backendWindowByteCount: Int { streamWindowByteCount + MessageFraming.maxGrowthByteCount }
     /// The length of a frame that a backend must accept, in bytes.
-    package static var backendFrameByteCount: Int { HTTP2.defaultFrameByteCount + MessageFraming.maxGrowthByteCount }
+    package static var backendFrameByteCount: Int {
+        UnreadFrames.longByteCount + HTTP2.defaultFrameByteCount + MessageFraming.maxGrowthByteCount
+    }
 }
 
 /// The server behind the filter that handles a stream.
@@ -80,8 +82,6 @@ package final class FilterContext {
     /// Input for the backends.
     package var grpcInput: Bytes = []
     package var httpInput: Bytes = []
-    /// Number of DATA frames in `grpcInput`.
-    package var grpcFrameCount = 0
     /// Number of calls that wait in the core for their first message.
     package internal(set) var silentCallCount = 0
     /// Length in bytes of the incomplete header blocks.

@@ -69,6 +69,12 @@ extension HTTP2Filter {
     /// Returns false if the frame must wait for the window of its backend.
     private func receive(_ header: FrameHeader, _ payload: Span<UInt8>, now: UInt64) throws(HTTP2.ErrorCode) -> Bool {
         try check(header)
+        // Trailers end a stream, which releases its joined content. A decoded block cannot wait.
+        if header.kind == .headers || header.kind == .continuation, header.stream <= lastStream,
+            let stream = streams[header.stream], !fitsBackendWindow(byteCount: 0, of: stream)
+        {
+            return false
+        }
         switch header.kind {
         case .data: return receiveData(header, payload.extracting(try Self.content(of: payload, header)))
         case .headers: try receiveHeaders(header, payload.extracting(try Self.content(of: payload, header)))

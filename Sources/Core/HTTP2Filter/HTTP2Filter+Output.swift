@@ -131,7 +131,9 @@ extension HTTP2Filter {
     /// Handles a frame that concerns only the connection to the backend.
     private func receiveControl(_ header: FrameHeader, _ payload: Span<UInt8>, _ link: BackendLink) {
         switch header.kind {
-        case .windowUpdate: link.inputWindow += Int(payload.uint32(at: 0))
+        case .windowUpdate:
+            link.inputWindow += Int(payload.uint32(at: 0))
+            if link.backend == .grpc { resumeBlockedCalls() }
         case .settings where exchange(&link.hasSentSettings, with: true):
             context[input: link.backend].append(FrameHeader(.settings, .acknowledgement))
         case .ping where !header.flags.contains(.acknowledgement):
@@ -197,7 +199,7 @@ extension HTTP2Filter {
             guard let index = streams.index(of: id) else { unreachable("a backend's stream is open") }
             let increase = Int(payload.uint32(at: 0))
             streams[at: index].windowIncrease += increase
-            streams[at: index].unreadFrames.returned(byteCount: increase)
+            if link.backend == .grpc { returned(byteCount: increase, to: &streams[at: index], id) }
             return updateWindow(of: &streams[at: index], id)
         }
         context.clientOutput.append(FrameHeader(header.kind, stream: id, length: payload.count))

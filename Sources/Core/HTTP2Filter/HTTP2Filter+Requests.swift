@@ -77,7 +77,7 @@ extension HTTP2Filter {
         guard streams[id] != nil else { return }
         guard endsStream else { return reset(id, .protocolError) }
         let isForwarded = receiveData(FrameHeader(.data, .endStream, stream: id), Span())
-        assertAlways(isForwarded, "the end of a stream does not wait")
+        assertAlways(isForwarded, "`receive` has checked the window for the end of a stream")
     }
 
     /// Responds to a request that no backend receives.
@@ -177,10 +177,7 @@ extension HTTP2Filter {
                 // The core would drop the frame without returning it to the window of the connection.
                 reset(header.stream, .flowControlError)
             } else {
-                let window = link(streams[at: index].backend)?.inputWindow ?? HTTP2.defaultWindowByteCount
-                guard content.isEmpty || content.count + MessageFraming.maxGrowthByteCount <= window else {
-                    return false
-                }
+                guard fitsBackendWindow(byteCount: content.count, of: streams[at: index]) else { return false }
                 forward(content, of: &streams[at: index], header.stream, endsStream: endsStream)
                 if endsStream, streams[at: index].framing.isInFirstMessage {
                     // The core has not responded yet, and would report that the call has no message.
@@ -197,6 +194,13 @@ extension HTTP2Filter {
         return true
     }
 
+    /// Returns whether the backend can receive further content of a stream, or its end.
+    func fitsBackendWindow(byteCount: Int, of stream: Stream) -> Bool {
+        let window = link(stream.backend)?.inputWindow ?? HTTP2.defaultWindowByteCount
+        let joinedCount = stream.unreadFrames.isFull ? UnreadFrames.longByteCount : 0
+        return byteCount + joinedCount == 0 || byteCount + joinedCount + MessageFraming.maxGrowthByteCount <= window
+    }
+
     private func forward(_ content: Span<UInt8>, of stream: inout Stream, _ id: UInt32, endsStream: Bool) {
         if exchange(&stream.isSilent, with: false) { context.silentCallCount -= 1 }
         if stream.backendStream == nil { startDeferred(&stream, id) }
@@ -207,30 +211,11 @@ extension HTTP2Filter {
         if !endsStream { updateWindow(of: &stream, id) }
         stream.isEndedByClient = endsStream
         stream.isInputClosed = endsStream
-        let offset = context[input: link.backend].count
-        context[input: link.backend].append(FrameHeader(.data, endsStream ? .endStream : [], stream: backendStream))
-        if link.backend == .grpc {
-            let findings = stream.framing.forward(
-                content, limit: context.settings.maxMessageByteCount, to: &context.grpcInput)
-            context.grpcFrameCount += 1
-            if stream.unreadFrames.add(byteCount: content.count, endsMessage: findings.endsMessage) {
-                stream.byteCount += Self.frameReferenceByteCount
-                streamByteCount += Self.frameReferenceByteCount
-            }
-            // The work for a message begins at its end, and a client can send the ends of thousands together.
-            batch.byteCount -= findings.completedByteCount
-            if findings.endsMessage || findings.hasRejectedMessage || endsStream,
-                !exchange(&stream.hasRequest, with: true)
-            {
-                batch.requestCount -= 1
-            }
-            // Decompressing one message can take milliseconds.
-            if findings.endsCompressedMessage || batch.requestCount <= 0 { batch.byteCount = 0 }
-            if findings.hasRejectedMessage { stream.isInputClosed = true }
-        } else {
-            context.httpInput.append(content)
-        }
-        link.inputWindow -= context[input: link.backend].endFrame(at: offset)
+        if link.backend == .grpc { return forwardMessages(content, of: &stream, id, endsStream: endsStream) }
+        let flags: FrameHeader.Flags = endsStream ? .endStream : []
+        context.httpInput.append(FrameHeader(.data, flags, stream: backendStream, length: content.count))
+        context.httpInput.append(content)
+        link.inputWindow -= content.count
     }
 
     private func startDeferred(_ stream: inout Stream, _ id: UInt32) {

@@ -1,3 +1,4 @@
+internal import DequeModule
 internal import Primitives
 
 /// Stands between an HTTP/2 client and the servers of its requests (docs/internals/grpc.md).
@@ -66,7 +67,7 @@ package final class HTTP2Filter {
     static var backendStreamByteCount: Int { 10 << 10 }
     static var deferredStreamByteCount: Int { 200 }
     /// Memory in bytes that the core needs to refer to the content of a DATA frame.
-    package static var frameReferenceByteCount: Int { 64 }
+    static var frameReferenceByteCount: Int { 64 }
     /// Memory in bytes that the tables of the filter and of the core can keep for a stream after its end.
     private static var endedStreamByteCount: Int { 128 }
     /// Memory in bytes that the core's output buffers can keep for each response to one batch of input.
@@ -84,6 +85,10 @@ package final class HTTP2Filter {
     /// The open streams, by the client's identifiers.
     var streams = StreamTable<Stream>()
     var deferredCalls: [UInt32: DeferredCall] = [:]
+    /// Invariant: the `unreadFrames` of these streams are full, and the content is shorter than a long frame.
+    var joinedContents: [UInt32: JoinedContent] = [:]
+    /// The calls whose joined content waits only for the window of the core's connection. Some may have ended.
+    var blockedCalls = Deque<UInt32>()
     var streamByteCount = 0
     /// The highest number of streams that were open when one ended.
     private var peakStreamCount = 0
@@ -248,7 +253,8 @@ package final class HTTP2Filter {
     /// Ends a stream for the backend, if the stream is open.
     func cancel(_ id: UInt32, _ code: HTTP2.ErrorCode) {
         guard let stream = remove(id) else { return }
-        batch.streamCount -= 1
+        // The core frees the stream's unread frames.
+        batch.streamCount -= stream.unreadFrames.peakCount / UnreadFrames.shortCount
         if let backendStream = stream.backendStream {
             context[input: stream.backend].appendReset(stream: backendStream, code)
         }
@@ -261,6 +267,7 @@ package final class HTTP2Filter {
         streamByteCount -= stream.byteCount
         peakStreamCount = max(peakStreamCount, streams.count + 1)
         if stream.isSilent { context.silentCallCount -= 1 }
+        if stream.unreadFrames.isFull { takeJoinedContent(id) }
         if let backendStream = stream.backendStream {
             link(stream.backend)?.close(backendStream)
         } else {

@@ -9,6 +9,7 @@ package struct MessageFraming {
     struct Findings {
         var endsCompressedMessage = false
         var hasRejectedMessage = false
+        /// Whether a message or a substitute ends in the frame.
         var endsMessage = false
         /// Length in bytes of a message that began in an earlier frame and ends in this one; 0 if there is none.
         var completedByteCount = 0
@@ -70,7 +71,7 @@ package struct MessageFraming {
             if length > limit || format > (permitsCompression ? 1 : 0) {
                 output.append(bytes.extracting(start..<prefixStart))
                 output += [0, 0, 0, 0, UInt8(1 + Self.prefixByteCount), 0] + prefixBytes
-                (prefix, prefixCount, findings.hasRejectedMessage) = (0, 0, true)
+                (prefix, prefixCount, findings.hasRejectedMessage, findings.endsMessage) = (0, 0, true, true)
                 return findings
             }
             // Only the first prefix can have begun in an earlier frame.
@@ -107,38 +108,4 @@ package struct MessageFraming {
         default: EtcdError(.internal, "grpc: received unexpected payload format \(format)")
         }
     }
-}
-
-/// An upper bound of the number of a stream's DATA frames that have waited in the core at the same time.
-///
-/// The core lists the frames of unread messages in an array, which can keep its largest size until the end of the
-/// stream. A client can fill a window with a million frames.
-///
-/// ```
-///      read      |     older     |   newer    ...     each bar is the end of a message
-/// ```
-/// The core returns a message to the window when it begins to read it. The older frames are therefore read once all of
-/// their bytes are returned. The next end of a message then makes the newer frames the older ones.
-struct UnreadFrames {
-    /// Numbers of frames, and of their bytes that the core has not returned. The core can return bytes in advance.
-    private var older = (count: 0, byteCount: 0)
-    private var newer = (count: 0, byteCount: 0)
-    /// The stream's own memory has room for eight frames.
-    private var peakCount = 8
-
-    /// Adds a frame, and returns whether the bound has grown by one frame.
-    mutating func add(byteCount: Int, endsMessage: Bool) -> Bool {
-        newer.count += 1
-        newer.byteCount += byteCount
-        let isPeak = older.count + newer.count > peakCount
-        if isPeak { peakCount += 1 }
-        if endsMessage, older.byteCount <= 0 {
-            older = (newer.count, older.byteCount + newer.byteCount)
-            newer = (0, 0)
-        }
-        return isPeak
-    }
-
-    /// Handles a window update of the core.
-    mutating func returned(byteCount: Int) { older.byteCount -= byteCount }
 }

@@ -50,7 +50,6 @@ final class ClientConnection {
     private unowned let server: GRPCServer
     private let context: FilterContext
     private let filter: HTTP2Filter
-    private let frameChargeByteCount: Int
     private let httpServer: (any ConnectionSink)?
     private var phase = Phase.open
     private var timer: (handle: Poller.Timer, time: UInt64)?
@@ -72,7 +71,6 @@ final class ClientConnection {
         self.httpServer = httpServer
         self.server = server
         context = server.filterContext
-        frameChargeByteCount = server.settings.frameChargeByteCount
         filter = HTTP2Filter(context, servesHTTP: httpServer != nil, now: server.now)
         if !socket.attach(to: server.poller, reportsStart: false, { [self] in server.schedule(self) }) { abort() }
         preface = context.clientOutput.map(\.self)
@@ -177,8 +175,7 @@ final class ClientConnection {
         unsafe endpoint?.takeOutput { slices in
             unsafe forward(from: .grpc) { unsafe Slices.forEachRun(of: slices, $0) }
         }
-        let frameCount = exchange(&context.grpcFrameCount, with: 0)
-        endpoint?.put(context.grpcInput, extraByteCount: frameCount * frameChargeByteCount, server.entry)
+        endpoint?.put(context.grpcInput, server.entry)
         if !context.grpcInput.isEmpty { context.grpcInput.removeAll(keepingCapacity: true) }
         writePipe()
         if endpoint?.hasEnded == true { filter.close(.internalError) }

@@ -19,9 +19,8 @@ final class CoreEndpoint: @unchecked Sendable {
 
     private struct State {
         var read: Read?
-        /// Input that waits for the next read, and the charge for its frames.
+        /// Input that waits for the next read.
         var input: Bytes = []
-        var extraByteCount = 0
         /// Whether all reads and writes fail from now on.
         var hasEnded = false
         var isDestroyed = false
@@ -130,21 +129,16 @@ final class CoreEndpoint: @unchecked Sendable {
     }
 
     /// Passes input to the core, or keeps it until the core's next read.
-    ///
-    /// - Parameter extraByteCount: The charge in bytes for the DATA frames in the input.
-    func put(_ fresh: Bytes, extraByteCount: Int, _ entry: CoreEntry) {
-        var (input, extraByteCount) = (fresh, extraByteCount)
+    func put(_ fresh: Bytes, _ entry: CoreEntry) {
+        var input = fresh
         let (read, hasEnded) = state.withLock { state -> (Read?, Bool) in
-            if !state.input.isEmpty {
-                input = exchange(&state.input, with: []) + input
-                extraByteCount += state.extraByteCount
-            }
-            if state.read == nil, !state.hasEnded { (state.input, state.extraByteCount) = (input, extraByteCount) }
+            if !state.input.isEmpty { input = exchange(&state.input, with: []) + input }
+            if state.read == nil, !state.hasEnded { state.input = input }
             return (state.hasEnded || !input.isEmpty ? state.read.take() : nil, state.hasEnded)
         }
         guard let read else { return }
         if !hasEnded {
-            let slice = unsafe countedSlice(input, extraByteCount: extraByteCount)
+            let slice = unsafe countedSlice(input)
             unsafe grpc_slice_buffer_add(UnsafeMutablePointer(bitPattern: read.slices), slice)
         }
         entry.run(announcesCalls: true) {
@@ -153,14 +147,14 @@ final class CoreEndpoint: @unchecked Sendable {
     }
 
     /// Returns a copy of the bytes that counts in `inputByteCount` until the core releases its last part.
-    private func countedSlice(_ bytes: Bytes, extraByteCount: Int) -> grpc_slice {
+    private func countedSlice(_ bytes: Bytes) -> grpc_slice {
         let offset = unsafe MemoryLayout<InputHeader>.stride
         let memory = UnsafeMutableRawPointer.allocate(byteCount: offset + bytes.count, alignment: 8)
         unsafe memory.storeBytes(
-            of: InputHeader(endpoint: .passRetained(self), byteCount: bytes.count + extraByteCount),
+            of: InputHeader(endpoint: .passRetained(self), byteCount: bytes.count),
             as: InputHeader.self)
         unsafe (memory + offset).copyMemory(from: bytes, byteCount: bytes.count)
-        heldByteCount.add(bytes.count + extraByteCount, ordering: .relaxed)
+        heldByteCount.add(bytes.count, ordering: .relaxed)
         return unsafe grpc_slice_new_with_user_data(
             memory + offset, bytes.count,
             { memory in

@@ -195,9 +195,6 @@ package struct GRPCServerSettings: Sendable {
     /// Maximum memory in bytes of all connections, with their streams, unread messages and unsent frames. Above it,
     /// connections are closed. etcd has no such limit.
     package var maxRequestByteCount = 1 << 30
-    /// Number of unread DATA frames that use up this budget, however large it is. The core frees them in 15 ns each,
-    /// without an interruption. A message of the default maximum length fits even in frames of one byte.
-    package var maxUnreadFrameCount = 4 << 20
     /// Receives the address of a connection that is closed for these reasons, and its memory in bytes.
     package var reportEviction: @Sendable (_ address: String, _ byteCount: Int) -> Void = { _, _ in }
     /// Time in nanoseconds after which a `poll` takes no further requests, so that the owner's work continues.
@@ -216,11 +213,6 @@ package struct GRPCServerSettings: Sendable {
     /// Whether the duration of calls is measured (`--metrics extensive`), which takes two readings of the clock per
     /// call.
     package var measuresHandling = false
-
-    /// Size in bytes that an unread DATA frame counts in addition to its length.
-    var frameChargeByteCount: Int {
-        max(HTTP2Filter.frameReferenceByteCount, maxRequestByteCount / maxUnreadFrameCount)
-    }
 
     package init() {}
 }
