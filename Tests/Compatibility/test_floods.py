@@ -14,8 +14,8 @@ import pytest
 from support.attacks import ATTACKS, FRAME_SIZE, START, WINDOW
 from support.capacity import FEW_DESCRIPTORS, WITH_FEW_DESCRIPTORS, WITH_LITTLE_MEMORY, PlainServer, failure, idle_connections
 from support.checks import check, note
-from support.http2 import ACK, DATA, END_HEADERS, END_STREAM, HEADERS, PREFACE, REQUEST, SETTINGS, frame, headers, message
-from support.http2_client import HTTP2Client
+from support.http2 import ACK, DATA, END_HEADERS, END_STREAM, HEADERS, PREFACE, REQUEST, RST_STREAM, SETTINGS, frame, header_frames, headers, message
+from support.http2_client import HTTP2Client, request_message
 from support.messages import encode
 from support.servers import SERVER, Server, wait_until
 from support.under_attack import CASES, Files, create_files, enable_authentication, under_attack
@@ -151,15 +151,45 @@ def test_one_frame_releases_a_limited_number_of_responses() -> None:
         check("all calls succeed with a window", {(stream.grpc_status[0], len(stream.messages("Lease/LeaseLeases"))) for stream in streams} == {(0, 1)})
 
 
-def test_millions_of_unread_frames_close_their_connection() -> None:
-    """The core frees the frames of reset streams without an interruption, so their number must not grow with the machine's memory."""
+def test_short_frames_keep_no_other_input() -> None:
+    """Each byte of a message arrives together with 32 kB of another call's input, which the core would keep with it."""
     with Server() as server, HTTP2Client(server.endpoint) as hostile:
-        streams = [hostile.open(headers(hostile.grpc_fields("KV/Put")), message(b"", length=1_000_000)) for _ in range(50)]
-        hostile.socket.settimeout(60)
-        with contextlib.suppress(ConnectionError):
-            hostile.socket.sendall(b"".join(frame(DATA, 0, stream.number, b"x") for stream in streams) * 90_000)
-        hostile.socket.setblocking(False)
-        assert hostile.wait(lambda: hostile.is_closed), hostile
+        put = request_message("KV/Put", key=b"k", value=bytes(5000))
+        pinning, other = hostile.open(headers(hostile.grpc_fields("KV/Put"))), request_message("KV/Range", key=bytes(32_000))
+        for byte in put:
+            stream = hostile.open(headers(hostile.grpc_fields("KV/Range")))
+            hostile.send(frame(DATA, 0, pinning.number, bytes([byte])) + frame(DATA, 0, stream.number, other[:16_000])
+                         + frame(DATA, END_STREAM, stream.number, other[16_000:]))
+            hostile.finish(stream)
+        megabytes = server.memory("VmHWM") >> 20
+        check("the put succeeds", hostile.finish(pinning).grpc_status == (0, ""), pinning)
+        check("at most 100 MB", megabytes <= 100, f"{megabytes} MB")
+
+
+def test_gaps_in_the_heap_do_not_fill_the_memory() -> None:
+    """Calls without a message keep their tokens. The tokens grow, and as many are reset as leave no gap for a longer one.
+
+    The calls stay within the budget of 128 MiB."""
+    with PlainServer(WITH_LITTLE_MEMORY) as server, HTTP2Client(server.endpoint, source="127.0.0.2") as honest, HTTP2Client(server.endpoint) as hostile:
+        for _ in range(1000):  # later calls wait in the filter
+            hostile.open(headers(REQUEST))
+        calls, end, length = [], 0, 4000  # start and end of each token in the heap, and its stream
+        while length < 1_000_000 and not hostile.is_closed:
+            block = headers({**REQUEST, "token": "x" * length})
+            for _ in range(((108 << 20) - sum(stop - start for start, stop, _ in calls)) // (length + 300)):
+                calls.append((end, end := end + length + 300, number := hostile.new_stream().number))
+                hostile.send(header_frames(number, block))
+            length, kept = length * 6 // 5, calls[:1]
+            for call, following in zip(calls[1:], calls[2:]):
+                if following[0] - kept[-1][1] < length * 0.95:
+                    hostile.send(frame(RST_STREAM, 0, call[2], bytes(4)))
+                else:
+                    kept.append(call)
+            calls = kept + calls[-1:]
+        megabytes = server.memory("VmHWM") >> 20
+        note(f"gaps in the heap: {megabytes} MB")
+        check("the connection is closed below 7/8 of the memory", hostile.is_closed and 384 <= megabytes <= 448, f"{megabytes} MB")
+        check("another client continues", honest.call("KV/Put", key=b"k").grpc_status == (0, ""), honest)
 
 
 def test_members_and_blocks_of_gzip() -> None:

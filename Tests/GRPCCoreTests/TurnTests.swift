@@ -1,3 +1,4 @@
+import Edge
 import Glibc
 import HTTP2Filter
 import Primitives
@@ -342,6 +343,16 @@ import Testing
                 let expected = total
                 try #require(server.wait { $0.messages == expected })
             }
+        }
+    }
+
+    @Test func aFullHeapLowersTheBudget() throws {
+        var settings = GRPCServerSettings()
+        settings.maxRequestByteCount = 16 << 20
+        settings.ceiling = MemoryCeiling(memoryByteCount: 64 << 20) { 60 << 20 }
+        try withServer(settings: settings) { server, client in
+            #expect(open(server, streamCount: 200).readToEnd()?.contains("too_much_memory") == true)
+            #expect(client.call(TestMethod.echo.path, message: [1]) == .success([1]))
         }
     }
 

@@ -1,3 +1,4 @@
+import Edge
 import Environment
 import NIOCore
 import Testing
@@ -106,6 +107,19 @@ import Testing
             connections[try #require(connections.firstIndex { $0.id == connection.id })].byteCount += count
             #expect(isFree || byteCount <= max(earlierCount, Self.maxByteCount))
         }
+    }
+
+    @Test func aFullHeapEvictsTheLargestRequestsOfTheLargestNetwork() throws {
+        var settings = HTTPServerSettings()
+        settings.maxBufferedByteCount = 16_000
+        settings.ceiling = MemoryCeiling(memoryByteCount: 256_000) { 250_000 }
+        var budget = HTTPBudget(settings)
+        var ids: [HTTPBudget.ID] = []
+        for (network, byteCount): (UInt64, Int) in [(1, 350), (2, 300), (2, 200), (2, 100), (2, 450), (3, 1)] {
+            ids.append(try #require({ budget.add(from: network, isFurtherStream: false, now: .now()) }()))
+            _ = budget.reserve(byteCount: byteCount, for: ids[ids.count - 1])
+        }
+        #expect(budget.takeEvicted() == [ids[4]])
     }
 
     @Test func onlyLargerNetworksYieldBusySlotsAndMemory() throws {

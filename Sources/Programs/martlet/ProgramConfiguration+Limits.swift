@@ -126,9 +126,11 @@ extension ProgramConfiguration {
         server.services.maxTxnOperationCount = Int(clamping: flags.unsigned("max-txn-ops"))
         readRequestSize(flags)
         server.servesGateway = flags.boolean("enable-grpc-gateway")
-        server.node.limit(toMemoryByteCount: SystemMemory.byteCount())
-        server.grpc.maxRequestByteCount = SystemMemory.byteCount() / 4
-        server.acceptor.maxHandshakeByteCount = min(server.acceptor.maxHandshakeByteCount, SystemMemory.byteCount() / 8)
+        let memoryByteCount = SystemMemory.byteCount()
+        server.node.limit(toMemoryByteCount: memoryByteCount)
+        server.grpc.maxRequestByteCount = memoryByteCount / 4
+        server.grpc.ceiling = MemoryCeiling(memoryByteCount: memoryByteCount)
+        server.acceptor.maxHandshakeByteCount = min(server.acceptor.maxHandshakeByteCount, memoryByteCount / 8)
         server.grpc.http2.maxConcurrentStreams = UInt32(clamping: flags.unsigned("max-concurrent-streams"))
         func duration(_ flag: String, _ use: (UInt64) -> Void) {
             if case let time = flags.nanoseconds(flag), time > 0 { use(UInt64(time)) }

@@ -60,7 +60,8 @@ extension GRPCServer {
             connection.isQueued = false
             turns.charge(nanoseconds: exchange(&connection.earlyNanoseconds, with: 0))
             chargingTime { completions += takeTurn(of: connection, handler) }
-            if requestByteCount > settings.maxRequestByteCount { limitMemory() }
+            let limit = ceiling.limit(budgetByteCount: settings.maxRequestByteCount, usedByteCount: requestByteCount)
+            if requestByteCount > limit { limitMemory(to: limit) }
             if isTurnOver || completions >= settings.maxEventCount { break }
         }
         return completions
@@ -167,7 +168,9 @@ extension GRPCServer {
 
     private func count(_ connection: ClientConnection) {
         let byteCount = connection.usedByteCount
-        requestByteCount += byteCount - exchange(&connection.countedByteCount, with: byteCount)
+        let change = byteCount - exchange(&connection.countedByteCount, with: byteCount)
+        requestByteCount += change
+        ceiling.charge(byteCount: change)
         let closed = connection.closedByteCount
         guard closed != connection.countedClosedByteCount else { return }
         if connection.countedClosedByteCount == 0 { closedConnections.append(connection) }
@@ -175,30 +178,31 @@ extension GRPCServer {
         while closedConnections.first?.countedClosedByteCount == 0 { closedConnections.removeFirst() }
     }
 
-    /// Closes the largest connections until all fit into the budget again. If idle ones use half of it, the oldest of
-    /// those are closed first, so that leaked connections interrupt no watch.
-    private func limitMemory() {
+    /// Closes the largest connections until all fit into a limit in bytes. If idle ones use half of the budget, the
+    /// oldest of those are closed first, so that leaked connections interrupt no watch.
+    private func limitMemory(to limit: Int) {
         // The core may have released input since the last count.
         for connection in connections.values { count(connection) }
         let idle = connections.values.filter(\.isIdle)
         if idle.reduce(0, { $0 + $1.countedByteCount }) > settings.maxRequestByteCount / 2 {
-            evict(idle) { $0.number < $1.number }
+            evict(idle, to: limit) { $0.number < $1.number }
         }
-        evict(connections.values) { $0.countedByteCount > $1.countedByteCount }
+        evict(connections.values, to: limit) { $0.countedByteCount > $1.countedByteCount }
     }
 
     /// Closes candidates in an order, beginning with the network whose candidates use the most memory.
     ///
     /// It frees a sixteenth more than necessary, so that the search is rare.
     private func evict(
-        _ candidates: some Sequence<ClientConnection>, by precedes: (ClientConnection, ClientConnection) -> Bool
+        _ candidates: some Sequence<ClientConnection>, to limit: Int,
+        by precedes: (ClientConnection, ClientConnection) -> Bool
     ) {
         var networks: [UInt64: (byteCount: Int, connections: [ClientConnection])] = [:]
         for connection in candidates where connection.countedByteCount > 0 {
             networks[connection.socket.origin.network, default: (0, [])].byteCount += connection.countedByteCount
             networks[connection.socket.origin.network]?.connections.append(connection)
         }
-        let target = settings.maxRequestByteCount - settings.maxRequestByteCount / 16
+        let target = limit - limit / 16
         for network in networks.values.sorted(by: { $0.byteCount > $1.byteCount }) {
             for connection in network.connections.sorted(by: precedes) {
                 guard requestByteCount > target else { return }

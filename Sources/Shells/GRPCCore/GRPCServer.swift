@@ -118,6 +118,7 @@ package final class GRPCServer: CallTransport {
     var closedByteCount = 0
     /// The sum of the connections' `countedByteCount`.
     var requestByteCount = 0
+    var ceiling: MemoryCeiling
     /// Number of completions to handle for the streams that have opened: see `permitsInput`.
     var owedCompletionCount = 0
     /// Start of the current poll's work after its wait, in nanoseconds on CLOCK_MONOTONIC.
@@ -135,6 +136,7 @@ package final class GRPCServer: CallTransport {
         guard GRPCLibrary.isSupported else { throw .unsupportedCore(version: GRPCLibrary.version) }
         do { poller = try Poller() } catch { throw .network(error) }
         self.settings = settings
+        ceiling = settings.ceiling
         services = ServiceNames(paths: methods.map(\.path) + HealthService.paths)
         filterContext = FilterContext(settings: settings.http2)
         connectionPort = GRPCConnectionPort(poller: poller)
@@ -195,6 +197,8 @@ package struct GRPCServerSettings: Sendable {
     /// Maximum memory in bytes of all connections, with their streams, unread messages and unsent frames. Above it,
     /// connections are closed. etcd has no such limit.
     package var maxRequestByteCount = 1 << 30
+    /// Lowers this budget while the process approaches its memory limit.
+    package var ceiling = MemoryCeiling.unlimited
     /// Receives the address of a connection that is closed for these reasons, and its memory in bytes.
     package var reportEviction: @Sendable (_ address: String, _ byteCount: Int) -> Void = { _, _ in }
     /// Time in nanoseconds after which a `poll` takes no further requests, so that the owner's work continues.

@@ -41,6 +41,7 @@ struct HTTPBudget {
     private var slots: [ID: Slot] = [:]
     private var waiting = EvictionOrder<(id: ID, network: UInt64, protectedUntil: NIODeadline)>()
     private var busy = EvictionOrder<(id: ID, network: UInt64)>(minCrowdCount: 2)
+    private var ceiling: MemoryCeiling
     private var unread = UnreadResponses()
     /// The reserved memory in bytes of each network's slots, unless it is 0.
     private var networkByteCounts: [UInt64: Int] = [:]
@@ -52,6 +53,7 @@ struct HTTPBudget {
     init(_ settings: HTTPServerSettings) {
         maxCount = settings.maxConnectionCount
         maxByteCount = settings.maxBufferedByteCount
+        ceiling = settings.ceiling
         guaranteedByteCount = maxByteCount / 8 / max(1, maxCount)
     }
 
@@ -129,6 +131,11 @@ struct HTTPBudget {
     /// Reserves memory for a part of a request. Above the limit, it evicts the largest requests of networks with more
     /// memory until they have freed as much, or returns false.
     mutating func reserve(byteCount count: Int, for id: ID) -> Bool {
+        ceiling.charge(byteCount: count)
+        if case let limit = ceiling.limit(budgetByteCount: maxByteCount, usedByteCount: byteCount), limit < maxByteCount
+        {
+            evictRequests(byteCount: byteCount - limit)
+        }
         guard let slot = slots[id] else { return false }
         let isGuaranteed = slot.byteCount + count <= guaranteedByteCount
         var missingCount = isGuaranteed ? 0 : min(count, byteCount + count - maxByteCount)
@@ -146,6 +153,17 @@ struct HTTPBudget {
     mutating func release(byteCount count: Int, of id: ID) {
         change(byteCount: -count, of: id)
         assertAlways(byteCount >= 0, "only reserved memory is released")
+    }
+
+    /// Evicts the largest requests of the largest networks until they have freed some memory.
+    private mutating func evictRequests(byteCount count: Int) {
+        var missingCount = count
+        let sizes = slots.map { (network: networkByteCounts[$1.network, default: 0], own: $1.byteCount, id: $0) }
+        for size in sizes.sorted(by: { ($0.network, $0.own) > ($1.network, $1.own) })
+        where missingCount > 0 && size.own > guaranteedByteCount {
+            missingCount -= size.own
+            evict(size.id)
+        }
     }
 
     /// Returns the slot with most memory in the largest network; nil unless that has more than `byteCount`. The time is

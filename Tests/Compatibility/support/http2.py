@@ -39,5 +39,12 @@ def headers(fields: Dict[str, Optional[str]], form: int = 0) -> bytes:
     return b"".join(field(name, value, form) for name, value in fields.items() if value is not None)
 
 
+def header_frames(stream: int, block: bytes) -> bytes:
+    """The frames of a header block of any length."""
+    starts = range(0, len(block), 16_384)
+    return b"".join(frame(CONTINUATION if start else HEADERS, END_HEADERS if start == starts[-1] else 0, stream, block[start:start + 16_384])
+                    for start in starts)
+
+
 def message(data: bytes, flag: int = 0, length: int = -1) -> bytes:
     return bytes([flag]) + struct.pack(">I", len(data) if length < 0 else length) + data

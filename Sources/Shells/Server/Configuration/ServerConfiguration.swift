@@ -97,10 +97,14 @@ public struct ServerConfiguration: Sendable {
         node = NodeSettings(dataDirectory: dataDirectory)
     }
 
+    /// Maximum budget in bytes of the connections of one front end. Its longest interruptions grow with this budget:
+    /// the system needs 0.1 s per gigabyte to take back a free heap.
+    private static let maxFrontEndByteCount = 2 << 30
+
     /// Settings of each gRPC server.
     var frontEnd: GRPCServerSettings {
         var settings = grpc
-        settings.maxRequestByteCount /= max(1, frontEndCount)
+        settings.maxRequestByteCount = min(grpc.maxRequestByteCount / max(1, frontEndCount), Self.maxFrontEndByteCount)
         if frontEndCount > 1 { settings.maxEventCount = 64 }
         settings.reportEviction = { [logger] address, byteCount in
             logger.warnInBackground(
@@ -116,6 +120,7 @@ public struct ServerConfiguration: Sendable {
         let leastByteCount = max(HTTPServerSettings.probes.maxBufferedByteCount, 2 * gateway.maxBodyByteCount)
         settings.maxBufferedByteCount = min(
             settings.maxBufferedByteCount, max(grpc.maxRequestByteCount / 2, leastByteCount))
+        settings.ceiling = grpc.ceiling
         // The buffers of a connection can reach 128 KiB outside these budgets.
         let connectionCount = max(HTTPServerSettings.probes.maxConnectionCount, grpc.maxRequestByteCount / (128 << 10))
         settings.maxConnectionCount = min(settings.maxConnectionCount, connectionCount)

@@ -1,0 +1,56 @@
+internal import Platform
+
+/// Lowers a budget for the input of clients while the heap grows towards the memory limit of the process.
+///
+/// A budget counts only allocated memory. A client can leave gaps that are too small for its next allocations, so that
+/// the heap grows to a multiple of the budget. No allocator prevents this (Robson, 1974).
+///
+/// ```
+///   budget ─────────────────╮
+///                            ╲
+///   a 16th                    ╰─────────
+///          0               3/4  7/8     1    resident size / memory limit
+/// ```
+/// The lower limit applies only when the resident size has grown. Clients that reuse the gaps keep the whole budget.
+package struct MemoryCeiling: Sendable {
+    private let memoryByteCount: Int
+    private let residentByteCount: @Sendable () -> Int
+    /// Growth in bytes of the budget's use since the last measurement.
+    private var addedByteCount = 0
+    /// The lowest resident size in bytes since the limit was last lowered.
+    private var baseByteCount = 0
+
+    /// - Parameters:
+    ///   - memoryByteCount: The memory limit of the process in bytes.
+    ///   - residentByteCount: Measures the resident memory without files.
+    package init(memoryByteCount: Int, residentByteCount: @escaping @Sendable () -> Int = { ownResidentByteCount }) {
+        self.memoryByteCount = memoryByteCount
+        self.residentByteCount = residentByteCount
+    }
+
+    /// A ceiling that never lowers its budget.
+    package static let unlimited = MemoryCeiling(memoryByteCount: .max)
+
+    package static var ownResidentByteCount: Int { ProcessStatistics.heapByteCounts.used }
+
+    /// The growth in bytes that causes a measurement, and that of the resident size that lowers the limit.
+    private var stepByteCount: Int { memoryByteCount / 256 }
+
+    /// Records a change of the budget's use, in bytes.
+    package mutating func charge(byteCount: Int) {
+        if byteCount > 0 { addedByteCount += byteCount }
+    }
+
+    /// Returns the number of bytes that the clients may keep at this moment.
+    package mutating func limit(budgetByteCount: Int, usedByteCount: Int) -> Int {
+        let leastByteCount = budgetByteCount / 16
+        guard usedByteCount > leastByteCount, addedByteCount >= stepByteCount else { return budgetByteCount }
+        addedByteCount = 0
+        let (resident, eighth) = (residentByteCount(), memoryByteCount / 8)
+        baseByteCount = min(baseByteCount, resident)
+        guard resident >= baseByteCount + stepByteCount, resident > 6 * eighth else { return budgetByteCount }
+        baseByteCount = resident
+        let share = Double(7 * eighth - resident) / Double(max(1, eighth))
+        return max(leastByteCount, Int(max(0, share) * Double(budgetByteCount)))
+    }
+}

@@ -1,0 +1,43 @@
+import Edge
+import Synchronization
+import Testing
+
+/// A process with 2,560 bytes of memory, and a budget of 640.
+@Suite struct MemoryCeilingTests {
+    private final class Process: Sendable {
+        let residentByteCount = Atomic(0)
+        let measurementCount = Atomic(0)
+    }
+
+    private let process = Process()
+    private var ceiling: MemoryCeiling
+
+    init() {
+        ceiling = MemoryCeiling(memoryByteCount: 2560) { [process] in
+            process.measurementCount.add(1, ordering: .relaxed)
+            return process.residentByteCount.load(ordering: .relaxed)
+        }
+    }
+
+    private mutating func limit(resident: Int, added: Int = 10, used: Int = 100) -> Int {
+        process.residentByteCount.store(resident, ordering: .relaxed)
+        ceiling.charge(byteCount: added)
+        return ceiling.limit(budgetByteCount: 640, usedByteCount: used)
+    }
+
+    @Test mutating func theLimitFallsWhileTheHeapGrows() {
+        #expect([1000, 1920, 2080, 2240, 9000].map { limit(resident: $0) } == [640, 640, 320, 40, 40])
+    }
+
+    @Test mutating func clientsThatReuseTheHeapKeepTheirBudget() {
+        #expect([2240, 2240, 2249, 2250, 2000, 2080].map { limit(resident: $0) } == [40, 640, 640, 40, 640, 320])
+    }
+
+    @Test mutating func littleInputCausesNoMeasurement() {
+        let limits = [
+            limit(resident: 2240, added: 9), limit(resident: 2240, added: -9), limit(resident: 2240, used: 40),
+        ]
+        let count = process.measurementCount.load(ordering: .relaxed)
+        #expect(limits == [640, 640, 640] && count == 0)
+    }
+}
