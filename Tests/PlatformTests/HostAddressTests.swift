@@ -15,7 +15,9 @@ import Testing
         #expect(try NameResolver.address(of: "127.0.0.1") == "127.0.0.1")
         #expect(try NameResolver.address(of: "::1") == "::1")
         #expect(throws: LookupError("no such name", .noSuchHost)) { try NameResolver.address(of: "no such name") }
-        #expect(!NameResolver.host("127.0.0.1\0.test", hasAddress: "127.0.0.1"))
+        for name in ["127.0.0.1\0.test", "127.0.0.1%test"] {
+            #expect(!NameResolver.host(name, hasAddress: "127.0.0.1"))
+        }
     }
 
     @Test func spellings() {

@@ -16,9 +16,13 @@ package enum HostAddress {
         guard !address.utf8.contains(0) else { return nil }
         let text = String(address.prefix { $0 != "%" })
         var bytes = Bytes(repeating: 0, count: 16)
-        if unsafe inet_pton(AF_INET, text, &bytes) == 1 { return Bytes(bytes.prefix(4)) }
+        if unsafe inet_pton(AF_INET, address, &bytes) == 1 { return Bytes(bytes.prefix(4)) }
         guard unsafe inet_pton(AF_INET6, text, &bytes) == 1 else { return nil }
-        return bytes.starts(with: Bytes(repeating: 0, count: 10) + [0xFF, 0xFF]) ? Bytes(bytes.suffix(4)) : bytes
+        return unmapped(bytes)
+    }
+
+    private static func unmapped(_ bytes: Bytes) -> Bytes {
+        bytes.starts(with: Bytes(repeating: 0, count: 10) + [0xFF, 0xFF]) ? Bytes(bytes.suffix(4)) : bytes
     }
 
     /// Returns a numeric address in its usual spelling (RFC 5952), with its zone; nil for a name.
@@ -26,8 +30,9 @@ package enum HostAddress {
         bytes(address).flatMap(text).map { $0 + address.drop { $0 != "%" } }
     }
 
-    /// Returns the text of an address with 4 or 16 bytes.
-    static func text(of bytes: Bytes) -> String? {
+    /// Returns the text of an address with 4 or 16 bytes. An IPv4-mapped address has that of its IPv4 address.
+    static func text(of address: Bytes) -> String? {
+        let bytes = unmapped(address)
         var text = Bytes(repeating: 0, count: Int(INET6_ADDRSTRLEN))
         guard unsafe inet_ntop(bytes.count == 4 ? AF_INET : AF_INET6, bytes, &text, socklen_t(text.count)) != nil else {
             return nil
