@@ -98,13 +98,14 @@ public struct ServerConfiguration: Sendable {
     }
 
     /// Maximum budget in bytes of the connections of one front end. Its longest interruptions grow with this budget:
-    /// the system needs 0.1 s per gigabyte to take back a free heap.
+    /// the system needs 0.1 s per gigabyte to take back a free heap. Longer requests raise it.
     private static let maxFrontEndByteCount = 2 << 30
 
     /// Settings of each gRPC server.
     var frontEnd: GRPCServerSettings {
         var settings = grpc
-        settings.maxRequestByteCount = min(grpc.maxRequestByteCount / max(1, frontEndCount), Self.maxFrontEndByteCount)
+        let maxByteCount = max(Self.maxFrontEndByteCount, 2 * grpc.http2.maxMessageByteCount)
+        settings.maxRequestByteCount = min(grpc.maxRequestByteCount / max(1, frontEndCount), maxByteCount)
         if frontEndCount > 1 { settings.maxEventCount = 64 }
         settings.reportEviction = { [logger] address, byteCount in
             logger.warnInBackground(
