@@ -17,6 +17,11 @@ import Testing
         #expect(settings(text).servers == ["A", "B", "C"])
     }
 
+    @Test func onlyAWholeLineIsAComment() {
+        let settings = settings("#nameserver A\n# nameserver A\nnameserver B#5353\nnameserver C\nsearch a # b")
+        #expect(settings.servers == ["C"] && settings.searchDomains == ["a", "#", "b"])
+    }
+
     @Test func theLastSearchListCounts() {
         #expect(settings("domain a\nsearch b . c.\r\n").searchDomains == ["b", "c."])
         #expect(settings("search b c\ndomain a d\ndomain").searchDomains == ["a"])
@@ -24,7 +29,7 @@ import Testing
 
     @Test(arguments: [
         ("ndots:5 timeout:2 attempts:3", [5, 2, 3]), ("ndots:0 timeout:0 attempts:x", [0, 1, 1]),
-        ("ndots:99 timeout:99999999999999999999 attempts:6x", [15, 30, 5]),
+        ("ndots:99 timeout:99999999999999999999 attempts:6x", [15, 30, 5]), ("ndots 5 timeout 3 attempts", [1, 5, 2]),
     ])
     func numbers(options: String, numbers: [Int]) {
         let settings = settings("options unknown " + options)

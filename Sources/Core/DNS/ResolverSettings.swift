@@ -30,7 +30,8 @@ package struct ResolverSettings: Equatable, Sendable {
         let overrides = [("search", "LOCALDOMAIN"), ("options", "RES_OPTIONS")].compactMap { keyword, variable in
             environment[variable].map { "\n\(keyword) \($0)" }
         }
-        for words in SystemFile.lines(file + overrides.joined().utf8) {
+        // Only a whole line can be a comment, and then has an unknown keyword.
+        for words in SystemFile.lines(file + overrides.joined().utf8, hasComments: false) {
             let values = words.dropFirst()
             switch words[0] {
             case "nameserver": servers += values.prefix(1).filter(isAddress)
@@ -50,15 +51,15 @@ package struct ResolverSettings: Equatable, Sendable {
 
     /// Reads an option. The upper limits are those of the C library.
     private mutating func read(_ option: String) {
-        let name = option.prefix { $0 != ":" }
+        let name = option.firstIndex(of: ":").map { option[...$0] } ?? option[...]
         func number(in range: ClosedRange<Int>) -> Int {
-            let digits = option.dropFirst(name.count + 1).prefix { ("0"..."9").contains($0) }
+            let digits = option.dropFirst(name.count).prefix { ("0"..."9").contains($0) }
             return max(range.lowerBound, min(range.upperBound, Int(digits) ?? (digits.isEmpty ? 0 : .max)))
         }
         switch name {
-        case "ndots": dotCount = number(in: 0...15)
-        case "timeout": timeoutSeconds = number(in: 1...30)
-        case "attempts": attemptCount = number(in: 1...5)
+        case "ndots:": dotCount = number(in: 0...15)
+        case "timeout:": timeoutSeconds = number(in: 1...30)
+        case "attempts:": attemptCount = number(in: 1...5)
         case "rotate": rotates = true
         case "use-vc", "usevc", "tcp": usesTCP = true
         case "single-request", "single-request-reopen": sendsSingleRequests = true
@@ -107,15 +108,17 @@ package struct HostSources: Equatable, Sendable {
 
 /// The syntax of resolv.conf, nsswitch.conf and /etc/hosts.
 package enum SystemFile {
-    /// Returns the words of each line that has any, without comments.
+    /// Returns the words of each line that has any.
     ///
-    /// - Parameter isWanted: Selects a line by one of its words. Block lists in /etc/hosts have 200,000 lines, so only
-    ///   the selected ones become strings.
-    package static func lines(_ file: Bytes, withWord isWanted: (ArraySlice<UInt8>) -> Bool = { _ in true })
-        -> [[String]]
-    {
+    /// - Parameters:
+    ///   - hasComments: Whether `#` ends the words of a line.
+    ///   - isWanted: Selects a line by one of its words. Block lists in /etc/hosts have 200,000 lines, so only the
+    ///     selected ones become strings.
+    package static func lines(
+        _ file: Bytes, hasComments: Bool = true, withWord isWanted: (ArraySlice<UInt8>) -> Bool = { _ in true }
+    ) -> [[String]] {
         file.split(separator: UInt8(ascii: "\n")).compactMap { line in
-            let words = line.prefix { $0 != UInt8(ascii: "#") }.split { $0 <= UInt8(ascii: " ") }
+            let words = line.prefix { !hasComments || $0 != UInt8(ascii: "#") }.split { $0 <= UInt8(ascii: " ") }
             return words.contains(where: isWanted) ? words.map { Bytes($0).text } : nil
         }
     }
