@@ -186,13 +186,16 @@ def test_name_servers_that_etcd_tolerates(case):
                     check(f"{case}: {os.path.basename(binary)} finds its peer", select.select([peer], [], [], 20)[0], member.log_tail())
 
 
-def test_a_module_of_the_c_library_can_know_a_name(tmp_path):
-    """Distributions build etcd with the C library."""
+@pytest.mark.parametrize("resolver", ["nameserver 127.0.0.9\n", "nameserver 127.0.0.9\nnameserver 127.0.0.8\noptions timeout:1 attempts:1\n"])
+def test_a_module_of_the_c_library_can_know_a_name(resolver, tmp_path):
+    """Distributions build etcd with the C library. The first server fails, and the second is silent."""
     source = os.path.join(os.path.dirname(__file__), "support", "name_module.c")
     subprocess.run(["clang", "-shared", "-fPIC", "-o", tmp_path / "libnss_sample.so.2", source], check=True)
     queries, url = [], f"http://127.0.0.1:{free_port()}"
-    with failing_name_server(lambda query: queries.append(query) or NXDOMAIN), system_file("/etc/resolv.conf", "nameserver 127.0.0.9\n"), \
-            system_file("/etc/nsswitch.conf", "hosts: files dns sample\n"), socket.create_server(("127.0.0.7", 0)) as peer:
+    with failing_name_server(lambda query: queries.append(query) or NOTAUTH), system_file("/etc/resolv.conf", resolver), \
+            system_file("/etc/nsswitch.conf", "hosts: files dns sample\n"), socket.create_server(("127.0.0.7", 0)) as peer, \
+            socket.socket(type=socket.SOCK_DGRAM) as silent:
+        silent.bind(("127.0.0.8", 53))
         member = DiscoveredMember("m0", url, ["--initial-cluster", f"m0={url},m1=http://m1.local:{peer.getsockname()[1]}"])
         member.command[:0] = ["env", f"LD_LIBRARY_PATH={tmp_path}"]
         with contextlib.closing(member):

@@ -8,7 +8,7 @@ import tempfile
 import time
 
 from support.checks import check
-from support.names import without_ipv6
+from support.names import system_file, without_ipv6
 from support.servers import ETCD, ETCDCTLS, SERVER, Server, environment, free_port, log_records, run, wait_until
 from test_discovery import DOMAIN, name_server
 
@@ -72,6 +72,20 @@ def test_a_client_waits_while_the_gateway_has_no_descriptors():
             assert gateway.cpu_seconds() - before < 0.2
             resource.prlimit(gateway.process.pid, resource.RLIMIT_NOFILE, limits)
             assert client.recv(100).startswith(b"HTTP/1.1 200")
+
+
+def test_ipv4_precedes_a_unique_local_address():
+    """RFC 6724, 2.1"""
+    subprocess.run(["ip", "address", "add", "fd00::5", "dev", "lo", "nodad"], check=True)
+    try:
+        with system_file("/etc/hosts", "fd00::5 both.test\n127.0.0.5 both.test\n"), \
+                socket.create_server(("::", 0), family=socket.AF_INET6, dualstack_ipv6=True) as member, \
+                Gateway(f"--endpoints=both.test:{member.getsockname()[1]}") as gateway, socket.create_connection(("127.0.0.1", gateway.port)):
+            member.settimeout(10)
+            with member.accept()[0] as connection:
+                assert connection.getsockname()[0] == "::ffff:127.0.0.5"
+    finally:
+        subprocess.run(["ip", "address", "delete", "fd00::5/128", "dev", "lo"], check=True)
 
 
 def test_wildcard_endpoint_without_ipv6():

@@ -38,8 +38,7 @@ package enum NameResolver {
                 failure = error
             }
         }
-        // A module such as `resolve` would wait for the same name servers again.
-        let found = sources.modules.isEmpty || failure.reason == .timeout ? [] : addressesInModules(of: host)
+        let found = sources.modules.isEmpty ? [] : addressesInModules(of: host)
         guard !found.isEmpty else { throw failure }
         return found
     }
@@ -78,8 +77,8 @@ package enum NameResolver {
         return StubResolver(settings, transport: NameSockets())
     }
 
-    /// An unreadable file is empty.
-    private static func file(_ path: String) -> Bytes { (try? TextFile.readBytes(path)) ?? [] }
+    /// An unreadable file is empty. Block lists in /etc/hosts can have tens of megabytes.
+    private static func file(_ path: String) -> Bytes { (try? TextFile.readBytes(path, maxByteCount: 256 << 20)) ?? [] }
 
     /// Returns the addresses of a name in /etc/hosts. As in Go, a final dot matters only for a name with a single
     /// label.
@@ -127,9 +126,9 @@ package enum NameResolver {
 
 extension NameResolver {
     /// The names come from the configuration and from the members of the cluster. Each client of `martlet gateway`
-    /// adds two waiters with 3.5 kB, which outlast its timeout while the lookup is blocked.
+    /// adds a waiter with 3.5 kB, which outlasts its timeout while the lookup is blocked.
     private static let lookups = SharedLookups<String, Result<[String], LookupError>>(
-        maxThreadCount: 256, maxWaiterCount: 32_768)
+        maxThreadCount: 256, maxWaiterCount: 16_384)
 
     /// Looks up the addresses of a host on its own thread, so that a name without a response delays no other name.
     ///

@@ -230,24 +230,17 @@ extension ClientBootstrap {
 private struct HostResolver: Resolver, Sendable {
     let eventLoop: any EventLoop
 
-    func initiateAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
-        query(host, port, .inet)
-    }
-
+    /// SwiftNIO tries these results first, whatever their family. They are all addresses in the order of RFC 6724.
     func initiateAAAAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
-        query(host, port, .inet6)
-    }
-
-    /// The system cannot cancel a lookup.
-    func cancelQueries() {}
-
-    private func query(_ host: String, _ port: Int, _ family: NIOBSDSocket.ProtocolFamily) -> EventLoopFuture<
-        [SocketAddress]
-    > {
         let promise = eventLoop.makePromise(of: [String].self)
         NameResolver.lookUp(host) { promise.completeWith($0.mapError { $0 }) }
-        return promise.futureResult.map { addresses in
-            addresses.compactMap { try? SocketAddress(ipAddress: $0, port: port) }.filter { $0.protocol == family }
-        }
+        return promise.futureResult.map { $0.compactMap { try? SocketAddress(ipAddress: $0, port: port) } }
     }
+
+    func initiateAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
+        eventLoop.makeSucceededFuture([])
+    }
+
+    /// Other connections can share the lookup.
+    func cancelQueries() {}
 }
