@@ -144,8 +144,13 @@ final class AcceptorLoop {
         nextNumber += 1
         guard arrival.connection.attach(to: poller, reportsStart: false, { [self] in advance(arrival) }) else { return }
         arrivals.append(arrival, number: arrival.number, from: arrival.network)
-        arrival.timer = poller.schedule(at: Poller.time() + settings.handshakeTimeoutNanoseconds) { [self] _ in
-            drop(arrival)
+        startTimeout(of: arrival)
+    }
+
+    /// As in etcd, the lookups for a peer's host names have only their own timeouts. The first can use all of this one.
+    private func startTimeout(of arrival: Arrival) {
+        arrival.timer = poller.schedule(at: Poller.time() + settings.handshakeTimeoutNanoseconds) { [self] isDue in
+            if isDue, arrival.state == .resolving { startTimeout(of: arrival) } else { drop(arrival) }
         }
     }
 
