@@ -37,7 +37,7 @@ func modules() -> [Target] {
         shell("Server", uses: "GRPCCore PeerTransport Configuration OfflineTools Logging", embeds: consoleFiles),
 
         // Flags, log output, signals and exit codes
-        withOrderedFunctions(program("martlet", uses: serverProgramDependencies)),
+        withJemalloc(withOrderedFunctions(program("martlet", uses: serverProgramDependencies))),
         program("martletutl", uses: "OfflineTools GRPCCore Configuration ArgumentParser"),
 
         // The simulator and the benchmark, which are not part of the server
@@ -202,6 +202,8 @@ let package = Package(
         .library(name: "Server", targets: ["Server"]),
     ],
     traits: [
+        .default(enabledTraits: ["Jemalloc"]),
+        .trait(name: "Jemalloc", description: "The allocator of the server's release build; a sanitizer has its own."),
         .trait(
             name: "Simulation",
             description:
@@ -278,6 +280,14 @@ func withOrderedFunctions(_ program: Target) -> Target {
     let flags = ["-use-ld=lld", "-Xlinker", "--symbol-ordering-file=\(list)", "-Xlinker", "--no-warn-symbol-ordering"]
     program.exclude = ["function-order.txt"]
     program.linkerSettings = [.unsafeFlags(flags, .when(configuration: .release))]
+    return program
+}
+
+/// Replaces the C library's allocator, whose heap a client can fragment without a bound (docs/internals/grpc.md).
+/// It is a shared library, because Swift hides the symbols of archives from OpenSSL and the C library.
+func withJemalloc(_ program: Target) -> Target {
+    let setting = LinkerSetting.linkedLibrary("jemalloc", .when(configuration: .release, traits: ["Jemalloc"]))
+    program.linkerSettings = (program.linkerSettings ?? []) + [setting]
     return program
 }
 

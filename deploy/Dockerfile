@@ -11,7 +11,7 @@ RUN make release \
 # etcd-client contains etcdctl, which operators run in the container. openssl creates the certificates of compose.yaml.
 FROM debian:bookworm-slim
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends ca-certificates etcd-client libnghttp2-14 libprotobuf-c1 libssl3 libstdc++6 openssl zlib1g \
+    && apt-get install -y --no-install-recommends ca-certificates etcd-client libjemalloc2 libnghttp2-14 libprotobuf-c1 libssl3 libstdc++6 openssl zlib1g \
     && rm -rf /var/lib/apt/lists/* /var/cache/apt/* /var/log/apt /var/log/dpkg.log \
     && useradd --uid 65532 --home-dir /var/lib/martlet --no-create-home --shell /usr/sbin/nologin martlet \
     && install -d -o martlet -g martlet -m 0700 /var/lib/martlet

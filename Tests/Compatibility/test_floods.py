@@ -166,29 +166,47 @@ def test_short_frames_keep_no_other_input() -> None:
         check("at most 100 MB", megabytes <= 100, f"{megabytes} MB")
 
 
-def test_gaps_in_the_heap_do_not_fill_the_memory() -> None:
-    """Calls without a message keep their tokens. The tokens grow, and as many are reset as leave no gap for a longer one.
+def test_gaps_in_the_heap_return_to_the_system() -> None:
+    """Calls without a message keep their tokens. A short one follows each long one, whose gap is too small for the next round."""
+    with PlainServer(WITH_LITTLE_MEMORY) as server, HTTP2Client(server.endpoint) as hostile:
+        def call(length: int) -> int:
+            hostile.send(header_frames(number := hostile.new_stream().number, headers({**REQUEST, "token": "x" * length})))
+            return number
 
-    The calls stay within the budget of 128 MiB."""
-    with PlainServer(WITH_LITTLE_MEMORY) as server, HTTP2Client(server.endpoint, source="127.0.0.2") as honest, HTTP2Client(server.endpoint) as hostile:
         for _ in range(1000):  # later calls wait in the filter
             hostile.open(headers(REQUEST))
-        calls, end, length = [], 0, 4000  # start and end of each token in the heap, and its stream
-        while length < 1_000_000 and not hostile.is_closed:
-            block = headers({**REQUEST, "token": "x" * length})
-            for _ in range(((108 << 20) - sum(stop - start for start, stop, _ in calls)) // (length + 300)):
-                calls.append((end, end := end + length + 300, number := hostile.new_stream().number))
-                hostile.send(header_frames(number, block))
-            length, kept = length * 6 // 5, calls[:1]
-            for call, following in zip(calls[1:], calls[2:]):
-                if following[0] - kept[-1][1] < length * 0.95:
-                    hostile.send(frame(RST_STREAM, 0, call[2], bytes(4)))
-                else:
-                    kept.append(call)
-            calls = kept + calls[-1:]
+        for length in range(490_000, 500_000, 96):
+            shorter = []
+            for number in [call(length) for _ in range(10)]:
+                hostile.send(frame(RST_STREAM, 0, number, bytes(4)))
+                shorter.append(call(length - 1428))
+                call(1300)
+            hostile.send(b"".join(frame(RST_STREAM, 0, number, bytes(4)) for number in shorter))
+        check("the connection stays within its budget", hostile.call("KV/Put", key=b"k").grpc_status == (0, ""), hostile)
         megabytes = server.memory("VmHWM") >> 20
-        note(f"gaps in the heap: {megabytes} MB")
-        check("the connection is closed below 7/8 of the memory", hostile.is_closed and 384 <= megabytes <= 448, f"{megabytes} MB")
+        note(f"gaps of 500 MB in the heap: {megabytes} MB")
+        check("the gaps do not stay in memory", megabytes <= 128, f"{megabytes} MB")
+
+
+def test_gaps_within_slabs_do_not_fill_the_memory() -> None:
+    """Tokens of one length share the allocator's slabs. One call is kept per slab, and the next round has another length.
+
+    The calls stay within the budget of 128 MiB, but would keep 600 MiB."""
+    # The sizes of jemalloc's blocks, and their number per slab.
+    counts = {1792: 16, 1536: 8, 1280: 16, 2560: 8, 3584: 8, 3072: 4, **{size: 4096 // size for size in (1024, 896, 768, 640, 512, 448, 384, 320, 256)}}
+    with PlainServer(WITH_LITTLE_MEMORY) as server, HTTP2Client(server.endpoint, source="127.0.0.2") as honest, contextlib.ExitStack() as stack:
+        for size, count in counts.items():
+            block, calls = headers({**REQUEST, "token": "x" * (size - 130)}), range(1, (32 << 20) // (size + 330), 2)
+            clients = [stack.enter_context(HTTP2Client(server.endpoint)) for _ in range(3)]
+            for client in clients:
+                client.send(b"".join(header_frames(number, block) for number in calls))
+                client.ping()
+            for client in clients:
+                client.send(b"".join(frame(RST_STREAM, 0, number, bytes(4)) for number in calls if number // 2 % count))
+                client.ping()
+        megabytes = server.memory("VmHWM") >> 20
+        note(f"gaps within slabs: {megabytes} MB")
+        check("the growth ends above 3/4 of the memory", 384 <= megabytes <= 480, f"{megabytes} MB")
         check("another client continues", honest.call("KV/Put", key=b"k").grpc_status == (0, ""), honest)
 
 

@@ -48,9 +48,9 @@ def test_debug_variables():
 
 
 def test_memory_statistics_do_not_lock_the_heap():
-    """`mallinfo2` visits each free block while the loop cannot allocate. A stranger can leave millions, and depose a leader with /debug/vars."""
+    """`mallinfo2` and `malloc_trim` visit each free block while the loop cannot allocate. A stranger can leave millions, and depose a leader with /debug/vars."""
     imports = run("nm", "--dynamic", "--undefined-only", SERVER)[1]
-    assert "malloc_trim" in imports and "mallinfo" not in imports
+    assert " malloc" in imports and "mallinfo" not in imports and "malloc_trim" not in imports
 
 
 def test_profiles():

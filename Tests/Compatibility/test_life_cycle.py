@@ -3,6 +3,7 @@ import contextlib
 import fcntl
 import json
 import os
+import pathlib
 import signal
 import socket
 import subprocess
@@ -256,7 +257,8 @@ def test_sigterm_ends_a_start_whose_log_is_blocked():
     with open(reader, "rb"), open(writer, "wb"), contextlib.closing(Server()) as server:
         os.write(writer, bytes(fcntl.fcntl(writer, fcntl.F_GETPIPE_SZ)))
         server.process = subprocess.Popen(server.command, stderr=writer, env=environment(), cwd=server.folder)
-        assert wait_until(lambda: len(os.listdir(f"/proc/{server.process.pid}/task")) > 1), "no thread waits for signals"
+        threads = pathlib.Path(f"/proc/{server.process.pid}/task")
+        assert wait_until(lambda: any(b"signals" in name.read_bytes() for name in threads.glob("*/comm"))), "no thread waits for signals"
         server.process.terminate()
         assert server.process.wait(20) == 0
 

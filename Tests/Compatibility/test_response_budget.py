@@ -288,7 +288,7 @@ def test_the_memory_of_unread_responses_returns_to_the_system():
             for _ in range(20):
                 stack.enter_context(unread(server, "/etcdserverpb.KV/Range", "etcdserverpb.RangeRequest", {"key": b"k", "range_end": b"k005000"}))
             assert wait_until(lambda: server.metric(USED) > 70 * MB, 30)
-            # The allocator returns only the end of a heap by itself. The memory of these connections lies there.
+            # The C library's allocator would return only the end of a heap. The memory of these connections lies there.
             for _ in range(50):
                 lasting.enter_context(unread_watch(server))
         assert wait_until(lambda: server.memory() < before + 25 * MB), (server.memory() - before) // MB

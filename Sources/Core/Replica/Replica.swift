@@ -64,7 +64,6 @@ package final class Replica {
     package var compactionProgress: CompactionProgress? { node.mvcc.compactionProgress }
     package var clusterChangeCount: UInt64 { node.applier.cluster.changeCount }
     package var leader: MemberID { node.leader }
-    package var responseByteCount: Int { node.responses.usedByteCount }
 
     // MARK: Input
 

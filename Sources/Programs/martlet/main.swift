@@ -2,7 +2,7 @@ internal import Glibc
 internal import Platform
 
 ProcessDefaults.apply()
-FreedMemory.keepForReuse()
+FreedMemory.startReturning()
 guard let arguments = ProcessArguments.values else {
     StandardStream.error.write("martlet: the command-line arguments are unavailable\n")
     exit(2)

@@ -1,14 +1,21 @@
 #include "CPlatformMemory.h"
 
-#include <limits.h>
-#include <malloc.h>
+#include <stdbool.h>
+#include <stddef.h>
 
-int martlet_keep_freed_memory(size_t byte_count) {
-    if (byte_count > INT_MAX) return -1;
-    int size = (int)byte_count;
-    return mallopt(M_MMAP_THRESHOLD, size) && mallopt(M_TRIM_THRESHOLD, size) ? 0 : -1;
+// jemalloc reads these options before the first allocation (jemalloc(3)). `MALLOC_CONF` overrides them.
+const char *malloc_conf =
+    // Free pages are reused for half a second, by any thread. New pages cost more than filling them.
+    "dirty_decay_ms:500,narenas:1,max_background_threads:1,"
+    // A small block keeps at most one page, instead of up to seven. `MemoryCeiling` relies on this.
+    "slab_sizes:1-1024:1,"
+    // The kernel would fill the gaps of a huge page.
+    "thp:never";
+
+// Null in a program without jemalloc.
+__attribute__((weak)) int mallctl(const char *name, void *old, size_t *old_size, void *value, size_t size);
+
+void martlet_start_returning_memory(void) {
+    bool is_enabled = true;
+    if (mallctl) mallctl("background_thread", NULL, NULL, &is_enabled, sizeof(is_enabled));
 }
-
-void martlet_disable_fast_bins(void) { mallopt(M_MXFAST, 0); }
-
-void martlet_return_freed_memory(void) { malloc_trim(0); }

@@ -2,8 +2,8 @@ internal import Platform
 
 /// Lowers a budget for the input of clients while the heap grows towards the memory limit of the process.
 ///
-/// A budget counts only allocated memory. A client can leave gaps that are too small for its next allocations, so that
-/// the heap grows to a multiple of the budget. No allocator prevents this (Robson, 1974).
+/// A budget counts only allocated memory. A client can leave gaps that are too small for its next allocations and for
+/// the system, so that the heap grows to a multiple of the budget. No allocator prevents this (Robson, 1974).
 ///
 /// ```
 ///   budget ─────────────────╮

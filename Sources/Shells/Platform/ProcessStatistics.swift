@@ -65,8 +65,7 @@ package struct ProcessStatistics: Sendable {
 
     /// Size in bytes of the resident memory without files, and of the private writable memory; 0 if they are unknown.
     ///
-    /// They approximate the heap. `mallinfo2` would visit each free block while no thread can allocate, and a client
-    /// can leave millions.
+    /// They approximate the heap with any allocator, and need none of its locks.
     package static var heapByteCounts: (used: Int, reserved: Int) {
         // The fields are size, resident, shared, text, lib and data, in pages (proc_pid_statm(5)).
         let pages = (read("/proc/self/statm") ?? "").split(separator: " ").map { Int($0) ?? 0 }

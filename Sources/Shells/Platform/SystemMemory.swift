@@ -1,7 +1,6 @@
 internal import CPlatform
 internal import Glibc
 internal import Primitives
-internal import Synchronization
 
 /// The memory that this process can use.
 package enum SystemMemory {
@@ -31,39 +30,11 @@ package enum SystemMemory {
     static func limit(in text: String) -> Int? { Int(text.prefix { $0 != "\n" }) }
 }
 
-/// Configures how the process reuses freed memory.
+/// The memory that the process has freed.
 package enum FreedMemory {
-    /// Maximum amount of free memory that is kept, in bytes. It is large enough for common responses, such as a list of
-    /// 500 objects. Larger responses are rare.
-    private static let keptByteCount = 8 << 20
-    /// Time before free memory is returned. It limits how often the heaps are locked.
-    private static let returnDelayNanoseconds: UInt64 = 250_000_000
-    private static let isReturning = Atomic(false)
-
-    /// Keeps freed memory for reuse instead of returning it to the system immediately. Otherwise a response of about
-    /// 100 KiB would need new pages from the system each time, which costs more than filling them.
-    ///
-    /// Call this before other threads start. A failure is ignored, because it only affects performance.
-    package static func keepForReuse() {
-        _ = martlet_keep_freed_memory(keptByteCount)
-        // The gRPC core allocates a large block for each call, which would merge all blocks in the fast bins anyway.
-        martlet_disable_fast_bins()
-    }
-
-    /// Starts a thread that returns all free memory to the system. The C library returns only the end of a heap, and a
-    /// thread cannot reuse the free memory of another thread's heap.
-    ///
-    /// - Returns: False if the previous thread has not finished, or if the system rejects a new thread.
-    package static func startReturning() -> Bool {
-        guard !isReturning.exchange(true, ordering: .relaxed) else { return false }
-        let error = createThread(name: "memory") {
-            Pause.sleep(nanoseconds: returnDelayNanoseconds)
-            martlet_return_freed_memory()
-            isReturning.store(false, ordering: .relaxed)
-        }
-        if error != 0 { isReturning.store(false, ordering: .relaxed) }
-        return error == 0
-    }
+    /// Starts a thread that returns free pages to the system, also while the process is idle. It receives no signals.
+    /// Does nothing in a program without jemalloc.
+    package static func startReturning() { martlet_start_returning_memory() }
 }
 
 /// Keeps the memory of this process from being swapped out.

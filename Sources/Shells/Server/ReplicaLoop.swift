@@ -58,9 +58,6 @@ final class ReplicaLoop {
     private var clusterLog: ClusterLog
     private var saturationLog: SaturationLog
     private var eventLog: EventLog
-    /// The memory of responses in bytes from which on freed memory is returned to the system.
-    private let burstByteCount: Int
-    private var mustReturnMemory = false
     /// The last known leader.
     private var lastLeader = MemberID.none
     private let certificates: EndpointCertificates
@@ -96,7 +93,6 @@ final class ReplicaLoop {
         clusterLog = ClusterLog(logger: logger)
         saturationLog = SaturationLog(logger: logger, frontEndCount: servers.count)
         eventLog = EventLog(logger: logger)
-        burstByteCount = node.settings.responses.maxByteCount / 2
         gateway = GatewayTransport(
             gateway: configuration.gateway, clock: { [grpc = frontEnds.transport] in grpc.clockNanoseconds },
             counter: servers[0], post: { mailbox.put($0, from: $1) })
@@ -203,14 +199,6 @@ final class ReplicaLoop {
         }
         saturationLog.update(now: now, idleNanoseconds: frontEnds.poller.idleNanoseconds)
         if now >= nextCertificateCheck { checkCertificates(now) }
-        returnMemoryOfBursts()
-    }
-
-    /// Returns freed memory during a burst of responses, and once more after it.
-    private func returnMemoryOfBursts() {
-        let isBurst = replica.responseByteCount >= burstByteCount
-        guard isBurst || mustReturnMemory else { return }
-        mustReturnMemory = !FreedMemory.startReturning() || isBurst
     }
 
     private func checkCertificates(_ now: UInt64) {
