@@ -1,6 +1,7 @@
 import DNS
-import Platform
 import Testing
+
+@testable import Platform
 
 @Suite struct HostAddressTests {
     @Test(arguments: [
@@ -9,6 +10,11 @@ import Testing
     ])
     func addressesAndNames(host: String, isNumeric: Bool) {
         #expect(HostAddress.isNumeric(host) == isNumeric)
+    }
+
+    @Test func familiesAlternate() {
+        #expect(HostAddress.interleaved(["::1", "::2", "::3", "a", "b"]) == ["::1", "a", "::2", "b", "::3"])
+        #expect(HostAddress.interleaved(["a", "::1", "::2"]) == ["a", "::1", "::2"])
     }
 
     @Test func numericAddressesNeedNoLookup() throws {

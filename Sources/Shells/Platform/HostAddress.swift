@@ -65,6 +65,13 @@ package enum HostAddress {
         return ranked.sorted { $0.rank < $1.rank }.map(\.text)
     }
 
+    /// Alternates between IPv4 and IPv6, so that a broken family hardly delays a connection (RFC 8305, section 4).
+    static func interleaved(_ addresses: [String]) -> [String] {
+        let isFirstFamily = { (address: String) in address.contains(":") == addresses.first?.contains(":") }
+        let (first, second) = (addresses.filter(isFirstFamily), addresses.filter { !isFirstFamily($0) })
+        return zip(first, second).flatMap { [$0, $1] } + first.dropFirst(second.count) + second.dropFirst(first.count)
+    }
+
     private static func isLoopback(_ host: String) -> Bool {
         guard let address = bytes(host) else { return false }
         return address.count == 4 ? address[0] == 127 : address == Bytes(repeating: 0, count: 15) + [1]

@@ -126,7 +126,7 @@ package enum NameResolver {
 
 extension NameResolver {
     /// The names come from the configuration and from the members of the cluster. Each client of `martlet gateway`
-    /// adds a waiter with 3.5 kB, which outlasts its timeout while the lookup is blocked.
+    /// adds a waiter with a few kilobytes.
     private static let lookups = SharedLookups<String, Result<[String], LookupError>>(
         maxThreadCount: 256, maxWaiterCount: 16_384)
 
@@ -137,7 +137,7 @@ extension NameResolver {
     {
         if HostAddress.bytes(host) != nil { return completion(.success(HostAddress.destinations(of: host))) }
         lookups.run(host) {
-            Result { () throws(LookupError) in try addresses(of: host) }
+            Result { () throws(LookupError) in HostAddress.interleaved(try addresses(of: host)) }
         } completion: { result in
             completion(result ?? .failure(LookupError(host, .system("too many lookups are in progress"))))
         }

@@ -111,9 +111,18 @@ package final class Gateway: Sendable {
         report(.activated(endpoint))
     }
 
+    /// As in etcd, the lookup has only its own timeouts. SwiftNIO then allows ten seconds for the connection.
     private func dial(_ endpoint: GatewayEndpoint, on loop: any EventLoop) -> EventLoopFuture<any Channel> {
+        let addresses = loop.makePromise(of: [String].self)
+        NameResolver.lookUp(endpoint.host) { addresses.completeWith($0.mapError { $0 }) }
+        return addresses.futureResult.flatMap { Self.connect(to: endpoint, at: $0, on: loop) }
+    }
+
+    private static func connect(to endpoint: GatewayEndpoint, at addresses: [String], on loop: any EventLoop)
+        -> EventLoopFuture<any Channel>
+    {
         ClientBootstrap(group: loop)
-            .resolvingIndependently(on: loop)
+            .resolver(KnownAddresses(addresses: addresses, eventLoop: loop))
             .channelOption(.autoRead, value: false)
             .channelOption(.socketOption(.so_keepalive), value: 1)
             .channelOption(.tcpOption(.init(rawValue: TCP_KEEPIDLE)), value: Self.keepaliveSeconds)
@@ -216,31 +225,20 @@ struct EndpointPicker {
     }
 }
 
-extension ClientBootstrap {
-    /// Selects a resolver whose lookups of different names do not wait for each other.
-    func resolvingIndependently(on eventLoop: any EventLoop) -> Self {
-        resolver(HostResolver(eventLoop: eventLoop))
-    }
-}
-
-/// Looks up host names for outgoing connections.
-///
-/// SwiftNIO's resolver has one queue for all names, and keeps the lookups of connections that have timed out. One name
-/// without a response would cut the gateway off from all members.
-private struct HostResolver: Resolver, Sendable {
+/// Passes the result of a lookup to SwiftNIO, whose own resolver has one queue for all names. One name without a
+/// response would cut the gateway off from all members.
+private struct KnownAddresses: Resolver, Sendable {
+    let addresses: [String]
     let eventLoop: any EventLoop
 
-    /// SwiftNIO tries these results first, whatever their family. They are all addresses in the order of RFC 6724.
+    /// SwiftNIO tries these results in their order, whatever their family.
     func initiateAAAAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
-        let promise = eventLoop.makePromise(of: [String].self)
-        NameResolver.lookUp(host) { promise.completeWith($0.mapError { $0 }) }
-        return promise.futureResult.map { $0.compactMap { try? SocketAddress(ipAddress: $0, port: port) } }
+        eventLoop.makeSucceededFuture(addresses.compactMap { try? SocketAddress(ipAddress: $0, port: port) })
     }
 
     func initiateAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
         eventLoop.makeSucceededFuture([])
     }
 
-    /// Other connections can share the lookup.
     func cancelQueries() {}
 }
