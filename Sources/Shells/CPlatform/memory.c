@@ -1,7 +1,6 @@
 #include "CPlatformMemory.h"
 
-#include <stdbool.h>
-#include <stddef.h>
+#include <jemalloc/jemalloc.h>
 
 // jemalloc reads these options before the first allocation (jemalloc(3)). `MALLOC_CONF` overrides them.
 const char *malloc_conf =
@@ -15,9 +14,31 @@ const char *malloc_conf =
     "thp:never";
 
 // Null in a program without jemalloc.
-__attribute__((weak)) int mallctl(const char *name, void *old, size_t *old_size, void *value, size_t size);
+#pragma weak mallctl
+
+static extent_hooks_t *default_hooks, hooks;
+
+static void *map_committed(
+    extent_hooks_t *self, void *address, size_t size, size_t alignment, bool *is_zeroed, bool *is_committed,
+    unsigned arena) {
+    *is_committed = true;
+    return default_hooks->alloc(default_hooks, address, size, alignment, is_zeroed, is_committed, arena);
+}
+
+// Unless /proc shows that the system overcommits memory, jemalloc would make free pages inaccessible. Each gap would
+// then split a mapping, and a process can have only 65,530.
+static void keep_mappings_whole(void) {
+    size_t size = sizeof(default_hooks);
+    if (mallctl("arena.0.extent_hooks", &default_hooks, &size, NULL, 0) != 0) return;
+    hooks = *default_hooks;
+    hooks.alloc = map_committed;
+    hooks.dalloc = NULL;
+    hooks.decommit = NULL;
+    mallctl("arena.0.extent_hooks", NULL, NULL, &(extent_hooks_t *){&hooks}, size);
+}
 
 void martlet_start_returning_memory(void) {
-    bool is_enabled = true;
-    if (mallctl) mallctl("background_thread", NULL, NULL, &is_enabled, sizeof(is_enabled));
+    if (!mallctl) return;
+    keep_mappings_whole();
+    mallctl("background_thread", NULL, NULL, &(bool){true}, sizeof(bool));
 }
