@@ -17,6 +17,7 @@ from support.checks import check, note
 from support.http2 import ACK, DATA, END_HEADERS, END_STREAM, HEADERS, PREFACE, REQUEST, RST_STREAM, SETTINGS, frame, header_frames, headers, message
 from support.http2_client import HTTP2Client, request_message
 from support.messages import encode
+from support.names import system_file
 from support.servers import SERVER, Server, wait_until
 from support.under_attack import CASES, Files, create_files, enable_authentication, under_attack
 
@@ -188,22 +189,43 @@ def test_gaps_in_the_heap_return_to_the_system() -> None:
         check("the gaps do not stay in memory", megabytes <= 128, f"{megabytes} MB")
 
 
-def test_gaps_within_slabs_do_not_fill_the_memory() -> None:
-    """Tokens of one length share the allocator's slabs. One call is kept per slab, and the next round has another length.
+def test_gaps_do_not_split_mappings() -> None:
+    """A process can have 65,530 mappings. jemalloc reads this file, and treats a missing one like the value 2."""
+    with system_file("/proc/sys/vm/overcommit_memory", "2\n"), PlainServer() as server, HTTP2Client(server.endpoint) as hostile:
+        calls, block = range(1, 20_000, 2), headers({**REQUEST, "token": "x" * 3900})
+        hostile.send(b"".join(header_frames(number, block) for number in calls))
+        assert hostile.ping()
+        full = server.memory()
+        hostile.send(b"".join(frame(RST_STREAM, 0, number, bytes(4)) for number in calls[::2]))
+        assert wait_until(lambda: server.memory() < full - (10 << 20)), "the gaps stay in memory"
+        with open(f"/proc/{server.process.pid}/maps", encoding="utf-8") as mappings:
+            assert len(mappings.readlines()) < 500
 
-    The calls stay within the budget of 128 MiB, but would keep 600 MiB."""
+
+def test_gaps_within_slabs_do_not_fill_the_memory() -> None:
+    """Tokens of one length share the allocator's slabs. One call is kept per slab, and the others are replaced by calls with another length.
+
+    Their charge never grows, and stays within the budget of 128 MiB. They would keep 630 MiB."""
     # The sizes of jemalloc's blocks, and their number per slab.
-    counts = {1792: 16, 1536: 8, 1280: 16, 2560: 8, 3584: 8, 3072: 4, **{size: 4096 // size for size in (1024, 896, 768, 640, 512, 448, 384, 320, 256)}}
+    counts = {1792: 16, 1280: 16, 3584: 8, 2560: 8, 1536: 8, **{size: 4096 // size for size in (448, 512, 640, 768, 896, 1024, 384, 320, 256)}}
     with PlainServer(WITH_LITTLE_MEMORY) as server, HTTP2Client(server.endpoint, source="127.0.0.2") as honest, contextlib.ExitStack() as stack:
-        for size, count in counts.items():
-            block, calls = headers({**REQUEST, "token": "x" * (size - 130)}), range(1, (32 << 20) // (size + 330), 2)
-            clients = [stack.enter_context(HTTP2Client(server.endpoint)) for _ in range(3)]
+        def calls(client: HTTP2Client, size: int, count: int, resets: bytes = b"") -> list:
+            block, numbers = headers({**REQUEST, "token": "x" * (size - 130)}), [client.new_stream().number for _ in range(count)]
+            client.send(resets + b"".join(header_frames(number, block) for number in numbers))
+            return numbers
+
+        calls(stack.enter_context(HTTP2Client(server.endpoint)), 130, 1000)  # later calls wait in the filter
+        clients = [stack.enter_context(HTTP2Client(server.endpoint)) for _ in range(8)]
+        latest = {client: calls(client, 1792, (14 << 20) // 1992) for client in clients}
+        for (old, count), new in zip(counts.items(), list(counts)[1:]):
             for client in clients:
-                client.send(b"".join(header_frames(number, block) for number in calls))
-                client.ping()
-            for client in clients:
-                client.send(b"".join(frame(RST_STREAM, 0, number, bytes(4)) for number in calls if number // 2 % count))
-                client.ping()
+                freed, latest[client] = [number for index, number in enumerate(latest[client]) if index % count], []
+                for start in range(0, 0 if client.is_closed else len(freed), 12):
+                    resets = [frame(RST_STREAM, 0, number, bytes(4)) for number in freed[start:start + 12]]
+                    latest[client] += calls(client, new, len(resets) * (old + 200) // (new + 200), b"".join(resets))
+                    before = client.acknowledgements[SETTINGS]
+                    client.send(frame(SETTINGS, 0, 0))
+                    client.wait(lambda: client.acknowledgements[SETTINGS] > before)  # pylint: disable=cell-var-from-loop
         megabytes = server.memory("VmHWM") >> 20
         note(f"gaps within slabs: {megabytes} MB")
         check("the growth ends above 3/4 of the memory", 384 <= megabytes <= 480, f"{megabytes} MB")

@@ -11,6 +11,7 @@ import Testing
 
     private let process = Process()
     private var ceiling: MemoryCeiling
+    private var now: UInt64 = 0
 
     init() {
         ceiling = MemoryCeiling(memoryByteCount: 2560) { [process] in
@@ -19,10 +20,10 @@ import Testing
         }
     }
 
-    private mutating func limit(resident: Int, added: Int = 10, used: Int = 100) -> Int {
+    private mutating func limit(resident: Int, milliseconds: UInt64 = 5, used: Int = 100) -> Int {
         process.residentByteCount.store(resident, ordering: .relaxed)
-        ceiling.charge(byteCount: added)
-        return ceiling.limit(budgetByteCount: 640, usedByteCount: used)
+        now += milliseconds * 1_000_000
+        return ceiling.limit(budgetByteCount: 640, usedByteCount: used, now: now)
     }
 
     @Test mutating func theLimitFallsWhileTheHeapGrows() {
@@ -33,11 +34,9 @@ import Testing
         #expect([2240, 2240, 2249, 2250, 2000, 2080].map { limit(resident: $0) } == [40, 640, 640, 40, 640, 320])
     }
 
-    @Test mutating func littleInputCausesNoMeasurement() {
-        let limits = [
-            limit(resident: 2240, added: 9), limit(resident: 2240, added: -9), limit(resident: 2240, used: 40),
-        ]
+    @Test mutating func measurementsAreRare() {
+        let limits = [limit(resident: 0), limit(resident: 2240, milliseconds: 4), limit(resident: 2240, used: 40)]
         let count = process.measurementCount.load(ordering: .relaxed)
-        #expect(limits == [640, 640, 640] && count == 0)
+        #expect(limits == [640, 640, 640] && count == 1)
     }
 }

@@ -13,10 +13,14 @@ internal import Platform
 /// ```
 /// The lower limit applies only when the resident size has grown. Clients that reuse the gaps keep the whole budget.
 package struct MemoryCeiling: Sendable {
+    /// Time in nanoseconds between two measurements, in which clients can add a few megabytes. Changes of the budget's
+    /// use cannot replace it, because a client can free as much as it allocates.
+    private static let intervalNanoseconds: UInt64 = 5_000_000
+
     private let memoryByteCount: Int
     private let residentByteCount: @Sendable () -> Int
-    /// Growth in bytes of the budget's use since the last measurement.
-    private var addedByteCount = 0
+    /// The earliest time of the next measurement, in nanoseconds.
+    private var nextMeasurement: UInt64 = 0
     /// The lowest resident size in bytes since the limit was last lowered.
     private var baseByteCount = 0
 
@@ -33,19 +37,16 @@ package struct MemoryCeiling: Sendable {
 
     package static var ownResidentByteCount: Int { ProcessStatistics.heapByteCounts.used }
 
-    /// The growth in bytes that causes a measurement, and that of the resident size that lowers the limit.
+    /// The growth in bytes of the resident size that lowers the limit.
     private var stepByteCount: Int { memoryByteCount / 256 }
 
-    /// Records a change of the budget's use, in bytes.
-    package mutating func charge(byteCount: Int) {
-        if byteCount > 0 { addedByteCount += byteCount }
-    }
-
-    /// Returns the number of bytes that the clients may keep at this moment.
-    package mutating func limit(budgetByteCount: Int, usedByteCount: Int) -> Int {
+    /// Returns the number of bytes that the clients may keep at this moment. Call it after each of their allocations.
+    ///
+    /// - Parameter now: Nanoseconds on the monotonic clock.
+    package mutating func limit(budgetByteCount: Int, usedByteCount: Int, now: UInt64) -> Int {
         let leastByteCount = budgetByteCount / 16
-        guard usedByteCount > leastByteCount, addedByteCount >= stepByteCount else { return budgetByteCount }
-        addedByteCount = 0
+        guard usedByteCount > leastByteCount, now >= nextMeasurement else { return budgetByteCount }
+        nextMeasurement = now + Self.intervalNanoseconds
         let (resident, eighth) = (residentByteCount(), memoryByteCount / 8)
         baseByteCount = min(baseByteCount, resident)
         guard resident >= baseByteCount + stepByteCount, resident > 6 * eighth else { return budgetByteCount }

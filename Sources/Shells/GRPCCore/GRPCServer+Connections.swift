@@ -60,7 +60,8 @@ extension GRPCServer {
             connection.isQueued = false
             turns.charge(nanoseconds: exchange(&connection.earlyNanoseconds, with: 0))
             chargingTime { completions += takeTurn(of: connection, handler) }
-            let limit = ceiling.limit(budgetByteCount: settings.maxRequestByteCount, usedByteCount: requestByteCount)
+            let limit = ceiling.limit(
+                budgetByteCount: settings.maxRequestByteCount, usedByteCount: requestByteCount, now: now)
             if requestByteCount > limit { limitMemory(to: limit) }
             if isTurnOver || completions >= settings.maxEventCount { break }
         }
@@ -168,9 +169,7 @@ extension GRPCServer {
 
     private func count(_ connection: ClientConnection) {
         let byteCount = connection.usedByteCount
-        let change = byteCount - exchange(&connection.countedByteCount, with: byteCount)
-        requestByteCount += change
-        ceiling.charge(byteCount: change)
+        requestByteCount += byteCount - exchange(&connection.countedByteCount, with: byteCount)
         let closed = connection.closedByteCount
         guard closed != connection.countedClosedByteCount else { return }
         if connection.countedClosedByteCount == 0 { closedConnections.append(connection) }

@@ -131,11 +131,8 @@ struct HTTPBudget {
     /// Reserves memory for a part of a request. Above the limit, it evicts the largest requests of networks with more
     /// memory until they have freed as much, or returns false.
     mutating func reserve(byteCount count: Int, for id: ID) -> Bool {
-        ceiling.charge(byteCount: count)
-        if case let limit = ceiling.limit(budgetByteCount: maxByteCount, usedByteCount: byteCount), limit < maxByteCount
-        {
-            evictRequests(byteCount: byteCount - limit)
-        }
+        let limit = ceiling.limit(budgetByteCount: maxByteCount, usedByteCount: byteCount, now: Poller.time())
+        if limit < maxByteCount { evictRequests(byteCount: byteCount - limit) }
         guard let slot = slots[id] else { return false }
         let isGuaranteed = slot.byteCount + count <= guaranteedByteCount
         var missingCount = isGuaranteed ? 0 : min(count, byteCount + count - maxByteCount)
