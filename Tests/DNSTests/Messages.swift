@@ -28,5 +28,7 @@ extension Bytes {
 }
 
 func settings(_ text: String, hostName: String = "node", environment: [String: String] = [:]) -> ResolverSettings {
-    ResolverSettings(Bytes(text: text), hostName: hostName, environment: environment) { $0 != "invalid" }
+    ResolverSettings(Bytes(text: text), hostName: hostName, environment: environment) {
+        $0 != "invalid" && !$0.contains("#")
+    }
 }
