@@ -189,9 +189,10 @@ def test_gaps_in_the_heap_return_to_the_system() -> None:
         check("the gaps do not stay in memory", megabytes <= 128, f"{megabytes} MB")
 
 
-def test_gaps_do_not_split_mappings() -> None:
+@pytest.mark.parametrize("flags", [[], ["--memory-mlock"]])
+def test_gaps_do_not_split_mappings(flags: list) -> None:
     """A process can have 65,530 mappings. jemalloc reads this file, and treats a missing one like the value 2."""
-    with system_file("/proc/sys/vm/overcommit_memory", "2\n"), PlainServer() as server, HTTP2Client(server.endpoint) as hostile:
+    with system_file("/proc/sys/vm/overcommit_memory", "2\n"), Server(flags=flags) as server, HTTP2Client(server.endpoint) as hostile:
         calls, block = range(1, 20_000, 2), headers({**REQUEST, "token": "x" * 3900})
         hostile.send(b"".join(header_frames(number, block) for number in calls))
         assert hostile.ping()

@@ -1,6 +1,9 @@
+#define _GNU_SOURCE
 #include "CPlatformMemory.h"
 
+#include <errno.h>
 #include <jemalloc/jemalloc.h>
+#include <sys/mman.h>
 
 // jemalloc reads these options before the first allocation (jemalloc(3)). `MALLOC_CONF` overrides them.
 const char *malloc_conf =
@@ -25,12 +28,28 @@ static void *map_committed(
     return default_hooks->alloc(default_hooks, address, size, alignment, is_zeroed, is_committed, arena);
 }
 
-// Unless /proc shows that the system overcommits memory, jemalloc would make free pages inaccessible. Each gap would
-// then split a mapping, and a process can have only 65,530.
-static void keep_mappings_whole(void) {
+// Returns free pages to the system, which refuses locked ones (`--memory-mlock`). The result is true after a failure.
+static bool purge(extent_hooks_t *self, void *address, size_t size, size_t offset, size_t length, unsigned arena) {
+    // `free` can call this function, and must not change `errno`.
+    int previous_error = errno;
+    errno = 0;
+    char *start = (char *)address + offset;
+    bool has_failed = default_hooks->purge_forced(default_hooks, address, size, offset, length, arena);
+    if (has_failed && errno == EINVAL && munlock(start, length) == 0) {
+        has_failed = default_hooks->purge_forced(default_hooks, address, size, offset, length, arena);
+        mlock2(start, length, MLOCK_ONFAULT);
+    }
+    errno = previous_error;
+    return has_failed;
+}
+
+static void install_hooks(void) {
     size_t size = sizeof(default_hooks);
     if (mallctl("arena.0.extent_hooks", &default_hooks, &size, NULL, 0) != 0) return;
     hooks = *default_hooks;
+    hooks.purge_forced = purge;
+    // Unless /proc shows that the system overcommits memory, jemalloc would make free pages inaccessible. Each gap
+    // would then split a mapping, and a process can have only 65,530.
     hooks.alloc = map_committed;
     hooks.dalloc = NULL;
     hooks.decommit = NULL;
@@ -39,6 +58,6 @@ static void keep_mappings_whole(void) {
 
 void martlet_start_returning_memory(void) {
     if (!mallctl) return;
-    keep_mappings_whole();
+    install_hooks();
     mallctl("background_thread", NULL, NULL, &(bool){true}, sizeof(bool));
 }
