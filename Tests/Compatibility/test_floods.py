@@ -203,6 +203,15 @@ def test_gaps_do_not_split_mappings(flags: list) -> None:
             assert len(mappings.readlines()) < 500
 
 
+def test_locked_memory_of_long_messages_returns_to_the_system() -> None:
+    """jemalloc has a separate arena for long blocks."""
+    with Server(flags=["--memory-mlock", f"--max-request-bytes={64 << 20}"]) as server:
+        before = server.memory()
+        with HTTP2Client(server.endpoint) as client:
+            assert client.call("KV/Range", key=bytes(60 << 20)).grpc_status == (0, "")
+        assert wait_until(lambda: server.memory() < before + (25 << 20)), (server.memory() - before) >> 20
+
+
 def test_gaps_within_slabs_do_not_fill_the_memory() -> None:
     """Tokens of one length share the allocator's slabs. One call is kept per slab, and the others are replaced by calls with another length.
 

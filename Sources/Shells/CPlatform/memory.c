@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <jemalloc/jemalloc.h>
+#include <stdio.h>
 #include <sys/mman.h>
 
 // jemalloc reads these options before the first allocation (jemalloc(3)). `MALLOC_CONF` overrides them.
@@ -43,9 +44,21 @@ static bool purge(extent_hooks_t *self, void *address, size_t size, size_t offse
     return has_failed;
 }
 
-static void install_hooks(void) {
+// Installs the hooks in the arena of the blocks with this length in bytes.
+static void install_hooks(size_t byte_count) {
+    void *block = malloc(byte_count);
+    unsigned arena;
+    bool is_found = block && mallctl("arenas.lookup", &arena, &(size_t){sizeof(arena)}, &block, sizeof(block)) == 0;
+    free(block);
+    if (!is_found) return;
+    char name[64];
+    snprintf(name, sizeof(name), "arena.%u.extent_hooks", arena);
+    mallctl(name, NULL, NULL, &(extent_hooks_t *){&hooks}, sizeof(extent_hooks_t *));
+}
+
+void martlet_start_returning_memory(void) {
     size_t size = sizeof(default_hooks);
-    if (mallctl("arena.0.extent_hooks", &default_hooks, &size, NULL, 0) != 0) return;
+    if (!mallctl || mallctl("arena.0.extent_hooks", &default_hooks, &size, NULL, 0) != 0) return;
     hooks = *default_hooks;
     hooks.purge_forced = purge;
     // Unless /proc shows that the system overcommits memory, jemalloc would make free pages inaccessible. Each gap
@@ -53,11 +66,8 @@ static void install_hooks(void) {
     hooks.alloc = map_committed;
     hooks.dalloc = NULL;
     hooks.decommit = NULL;
-    mallctl("arena.0.extent_hooks", NULL, NULL, &(extent_hooks_t *){&hooks}, size);
-}
-
-void martlet_start_returning_memory(void) {
-    if (!mallctl) return;
-    install_hooks();
+    install_hooks(1);
+    // Blocks from this length on have their own arena (`oversize_threshold`).
+    install_hooks(8 << 20);
     mallctl("background_thread", NULL, NULL, &(bool){true}, sizeof(bool));
 }
