@@ -30,8 +30,9 @@ import Testing
         #expect([1000, 1920, 2080, 2240, 9000].map { limit(resident: $0) } == [640, 640, 320, 40, 40])
     }
 
-    @Test mutating func clientsThatReuseTheHeapKeepTheirBudget() {
-        #expect([2240, 2240, 2249, 2250, 2000, 2080].map { limit(resident: $0) } == [40, 640, 640, 40, 640, 320])
+    /// A client that reconnects after each eviction reuses its own pages.
+    @Test mutating func theLimitStaysLowUntilTheHeapShrinks() {
+        #expect([2240, 2240, 2080, 1920].map { limit(resident: $0) } == [40, 40, 320, 640])
     }
 
     @Test mutating func measurementsAreRare() {

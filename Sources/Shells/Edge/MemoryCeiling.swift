@@ -11,7 +11,6 @@ internal import Platform
 ///   a 16th                    ╰─────────
 ///          0               3/4  7/8     1    resident size / memory limit
 /// ```
-/// The lower limit applies only when the resident size has grown. Clients that reuse the gaps keep the whole budget.
 package struct MemoryCeiling: Sendable {
     /// Time in nanoseconds between two measurements, in which clients can add a few megabytes. Changes of the budget's
     /// use cannot replace it, because a client can free as much as it allocates.
@@ -21,8 +20,6 @@ package struct MemoryCeiling: Sendable {
     private let residentByteCount: @Sendable () -> Int
     /// The earliest time of the next measurement, in nanoseconds.
     private var nextMeasurement: UInt64 = 0
-    /// The lowest resident size in bytes since the limit was last lowered.
-    private var baseByteCount = 0
 
     /// - Parameters:
     ///   - memoryByteCount: The memory limit of the process in bytes.
@@ -37,9 +34,6 @@ package struct MemoryCeiling: Sendable {
 
     package static var ownResidentByteCount: Int { ProcessStatistics.heapByteCounts.used }
 
-    /// The growth in bytes of the resident size that lowers the limit.
-    private var stepByteCount: Int { memoryByteCount / 256 }
-
     /// Returns the number of bytes that the clients may keep at this moment. Call it after each of their allocations.
     ///
     /// - Parameter now: Nanoseconds on the monotonic clock.
@@ -48,9 +42,7 @@ package struct MemoryCeiling: Sendable {
         guard usedByteCount > leastByteCount, now >= nextMeasurement else { return budgetByteCount }
         nextMeasurement = now + Self.intervalNanoseconds
         let (resident, eighth) = (residentByteCount(), memoryByteCount / 8)
-        baseByteCount = min(baseByteCount, resident)
-        guard resident >= baseByteCount + stepByteCount, resident > 6 * eighth else { return budgetByteCount }
-        baseByteCount = resident
+        guard resident > 6 * eighth else { return budgetByteCount }
         let share = Double(7 * eighth - resident) / Double(max(1, eighth))
         return max(leastByteCount, Int(max(0, share) * Double(budgetByteCount)))
     }

@@ -132,7 +132,7 @@ struct HTTPBudget {
     /// memory until they have freed as much, or returns false.
     mutating func reserve(byteCount count: Int, for id: ID) -> Bool {
         let limit = ceiling.limit(budgetByteCount: maxByteCount, usedByteCount: byteCount, now: Poller.time())
-        if limit < maxByteCount { evictRequests(byteCount: byteCount - limit) }
+        if limit < min(maxByteCount, byteCount) { evictRequests(byteCount: byteCount - limit) }
         guard let slot = slots[id] else { return false }
         let isGuaranteed = slot.byteCount + count <= guaranteedByteCount
         var missingCount = isGuaranteed ? 0 : min(count, byteCount + count - maxByteCount)
