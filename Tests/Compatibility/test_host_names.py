@@ -68,3 +68,10 @@ def test_the_gateway_waits_for_a_slow_lookup() -> None:
             member.settimeout(40)
             with member.accept()[0] as connection:
                 assert connection.recv(100) == b"request"
+
+
+def test_the_gateway_survives_thousands_of_unreachable_addresses() -> None:
+    """TCP cannot connect to a multicast address."""
+    with system_file("/etc/hosts", "".join(f"224.1.{number >> 8}.{number & 255} member.test\n" for number in range(30_000))), \
+            Gateway("--endpoints=member.test:2379") as gateway, socket.create_connection(("127.0.0.1", gateway.port), 60) as client:
+        assert client.recv(1) == b"" and gateway.wait("deactivated endpoint") and gateway.process.poll() is None

@@ -228,12 +228,16 @@ struct EndpointPicker {
 /// Passes the result of a lookup to SwiftNIO, whose own resolver has one queue for all names. One name without a
 /// response would cut the gateway off from all members.
 private struct KnownAddresses: Resolver, Sendable {
+    /// Each address that fails at once deepens the stack of SwiftNIO's connector.
+    private static let maxCount = 256
+
     let addresses: [String]
     let eventLoop: any EventLoop
 
     /// SwiftNIO tries these results in their order, whatever their family.
     func initiateAAAAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
-        eventLoop.makeSucceededFuture(addresses.compactMap { try? SocketAddress(ipAddress: $0, port: port) })
+        let first = addresses.prefix(Self.maxCount).compactMap { try? SocketAddress(ipAddress: $0, port: port) }
+        return eventLoop.makeSucceededFuture(first)
     }
 
     func initiateAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
