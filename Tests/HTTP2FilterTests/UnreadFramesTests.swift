@@ -9,7 +9,7 @@ import Testing
 
     init() { harness.connect(.grpc, stream: 1) }
 
-    /// Sends ten messages of six bytes, of which the core receives eight.
+    /// Sends ten messages of six bytes. The filter forwards eight, and joins the rest.
     private func fill() {
         for _ in 0..<10 { harness.send(.data(1, message(1))) }
         #expect(harness.takeInput(.grpc).count == 8)

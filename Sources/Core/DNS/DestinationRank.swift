@@ -9,7 +9,7 @@ package struct DestinationRank: Comparable {
         let precedence: Int
     }
 
-    /// The default policies for IPv6, with the longest prefix first (section 2.1). Each has its own label.
+    /// The default policies for IPv6, with the longest prefix first (section 2.1). Their labels are distinct.
     private static let policies = [
         Policy(prefix: Bytes(repeating: 0, count: 15) + [1], bitCount: 128, precedence: 50),
         Policy(prefix: Bytes(repeating: 0, count: 12), bitCount: 96, precedence: 1),

@@ -44,7 +44,7 @@ package struct LookupError: Error, Equatable, CustomStringConvertible {
 ///
 /// The owner performs each `exchange`, and calls `receive` or `fail`. The number of exchanges is limited.
 package struct Query: Sendable {
-    /// A request to one server. It needs a new socket, and has its own timeout.
+    /// A request to one server. Each request uses a new socket and restarts the timeout.
     package struct Exchange: Equatable, Sendable {
         package let server: String
         package var usesTCP: Bool

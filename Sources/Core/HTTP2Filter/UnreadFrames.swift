@@ -9,7 +9,7 @@
 struct UnreadFrames {
     /// Minimum length in bytes of a long frame.
     static var longByteCount: Int { HTTP2.defaultFrameByteCount / 2 }
-    /// Number of frames for which the core's stream has its own memory.
+    /// Number of frames that the core stores inline in a stream, without an allocation.
     static var shortCount: Int { 8 }
 
     /// Number of forwarded bytes that the core has not returned to the window. Negative while it waits for input.

@@ -1,5 +1,6 @@
 // Settings of jemalloc, the allocator of the server's release build.
 #pragma once
 
-// Starts the thread that returns free pages to the system. If that fails, the threads that allocate return them.
+// Installs the hooks for mappings and locked pages, and starts the thread that returns free pages to the system.
+// Without that thread, pages return only during later allocations, and much more slowly.
 void martlet_start_returning_memory(void);
