@@ -151,9 +151,9 @@ def test_a_stolen_authority_does_not_delay_its_removal(tmp_path: Path) -> None:
             (tmp_path / "pair").write_bytes(leaf.pem + padding + leaf.key.pem)
             stolen.append(connect_with((str(tmp_path / "pair"),) * 2))
         replace(certificates.authority.certificate, str(authorities))
-        deadline = time.monotonic() + 3 * CLOSING_SECONDS
+        deadline = time.monotonic() + CLOSING_SECONDS
         open_count = sum(not watch.is_closed_within(max(0.05, deadline - time.monotonic())) for watch in stolen)
-        check(f"600 connections of the removed authority are closed within {3 * CLOSING_SECONDS} s", not open_count, f"{open_count} are open")
+        check(f"600 connections of the removed authority are closed within {CLOSING_SECONDS} s", not open_count, f"{open_count} are open")
         check("a connection with a short chain continues", honest.works(), server.log_tail())
 
 

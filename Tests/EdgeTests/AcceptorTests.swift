@@ -205,12 +205,12 @@ import X509
         #expect(try port.accept(port.connect(tls)).connection.origin.commonName == Bytes(text: "b"))
     }
 
-    @Test func unusedCertificatesAreCountedAndNotKeptInParsedForm() throws {
+    @Test func onlyTheSerialNumbersOfUnusedCertificatesAreKept() throws {
         let port = try TestPort(tls: TestTLS(.server, authorities: TestIdentity.b))
         let padding = String(repeating: "\n" + TestTLS.withoutKeys(TestIdentity.a), count: 50)
         let server = try port.accept(port.connect(TestTLS(.client, identity: TestIdentity.b + padding)))
         let chain = SSL_get_peer_cert_chain(try #require(server.connection.tls).ssl)
-        #expect(OPENSSL_sk_num(chain) == 0 && server.connection.chainByteCount > 50 * 350)
+        #expect(OPENSSL_sk_num(chain) == 0 && (50 * 20..<50 * 150).contains(server.connection.chainByteCount))
     }
 
     @Test(arguments: [(true, "bad certificate"), (false, "certificate required")])

@@ -57,11 +57,14 @@ import X509
     }
 
     /// No policy accepts these connections, so a rejection shows that a review has reached one.
-    @Test func connectionsAreVerifiedInSlicesAndOnlyForANewPolicy() throws {
+    @Test func connectionsAreReviewedInSlicesAndOnlyForANewPolicy() throws {
         let (tls, poller, count) = (try TestTLS(.server, authorities: TestIdentity.b), try Poller(), 20_000)
         defer { poller.close() }
-        let credentials = Credentials(chain: [[0x30, 0]], party: .client(address: nil))
-        for number in 1...count { tls.context.remember(-Int32(number), credentials, policyNumber: 0) }
+        let other = try TestTLS(.server, authorities: TestIdentity.a).context.current().version.certificates
+        let identity = other.policy.verify(
+            try #require(other.server).chain, of: .client(address: nil), unixSeconds: TLSContext.unixSeconds())
+        let chain = try #require(identity.get().chain)
+        for number in 1...count { tls.context.remember(-Int32(number), chain, policyNumber: 0) }
         tls.context.watchFiles(on: poller)
         /// Returns the number of rejections in a poll, which waits for the next timer.
         func poll() -> Int {

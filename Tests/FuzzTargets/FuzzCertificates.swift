@@ -61,11 +61,7 @@ func fuzzCertificates(_ data: Bytes) {
 
 /// Verifies a chain whose last certificate is trusted, which reaches the checks after the search for a path.
 private func verifyAsTrusted(_ chain: [Bytes], _ policy: CertificatePolicy) {
-    guard let last = chain.last, let authorities = try? TrustedAuthorities(file: PEM.encode(last, label: "A")) else {
-        return
-    }
-    var policy = policy
-    (policy.clientAuthorities, policy.serverAuthorities) = (authorities, authorities)
+    guard var policy = chain.last.flatMap(policy.trusting) else { return }
     policy.checksClientAddress = true
     verify(chain, policy)
 }
@@ -73,7 +69,33 @@ private func verifyAsTrusted(_ chain: [Bytes], _ policy: CertificatePolicy) {
 private func verify(_ chain: [Bytes], _ policy: CertificatePolicy) {
     let time = chain.first.flatMap { try? Certificate(der: $0) }?.notBefore ?? 0
     for party in [CertificatePolicy.Party.client(address: "::1"), .server(host: "a.b"), .server(host: nil)] {
-        if case .failure(let rejection) = policy.verify(chain, of: party, unixSeconds: time) { _ = "\(rejection)" }
+        switch policy.verify(chain, of: party, unixSeconds: time) {
+        case .failure(let rejection): _ = "\(rejection)"
+        case .success(let identity):
+            guard let verified = identity.chain else { unreachable("a policy with authorities verifies the chain") }
+            assertAlways(policy.rejection(of: verified, unixSeconds: time) == nil, "a policy ends its own connection")
+            for authority in chain.prefix(4) {
+                guard let changed = policy.trusting(authority) else { continue }
+                guard changed.rejection(of: verified, unixSeconds: time) == nil else { continue }
+                // Without the old authority, the search can meet its limits before it finds the path.
+                guard case .failure(let rejection) = changed.verify(chain, of: party, unixSeconds: time) else {
+                    continue
+                }
+                assertAlways(
+                    [.tooManySignatures, .tooManyConstraints].contains(rejection),
+                    "a connection continues although its chain is rejected")
+            }
+        }
+    }
+}
+
+extension CertificatePolicy {
+    /// Returns the policy with one authority; nil if that is malformed.
+    fileprivate func trusting(_ authority: Bytes) -> CertificatePolicy? {
+        guard let authorities = try? TrustedAuthorities(file: PEM.encode(authority, label: "A")) else { return nil }
+        var policy = self
+        (policy.clientAuthorities, policy.serverAuthorities) = (authorities, authorities)
+        return policy
     }
 }
 

@@ -14,7 +14,7 @@ package final class Certificate: Sendable {
     package let notAfter: Int64
     let publicKey: PublicKey
     /// The field `subjectPublicKeyInfo` in DER.
-    private let publicKeyEncoding: ByteSlice
+    let publicKeyEncoding: ByteSlice
     let extensions: CertificateExtensions
     private let version: Int
     /// The part of the certificate that the signature covers.
@@ -90,7 +90,7 @@ package final class Certificate: Sendable {
 }
 
 /// The identity of the other side of a connection.
-package struct CertificateIdentity: Hashable, Sendable {
+package struct CertificateIdentity: Equatable, Sendable {
     /// The common name in UTF-8; empty if there is none, or if the certificate is not verified.
     ///
     /// It is not a `String`, which would regard different sequences of characters as equal.
@@ -98,10 +98,13 @@ package struct CertificateIdentity: Hashable, Sendable {
     /// Host names of which one must belong to the client's address; empty if no lookup is necessary. Otherwise, the
     /// client is accepted only after `HostNameCheck.run`.
     package let hostsToResolve: [String]
+    /// The proof of the identity; nil if the certificate is not verified.
+    package let chain: VerifiedChain?
 
-    package init(commonName: Bytes = [], hostsToResolve: [String] = []) {
+    init(commonName: Bytes = [], hostsToResolve: [String] = [], chain: VerifiedChain? = nil) {
         self.commonName = commonName
         self.hostsToResolve = hostsToResolve
+        self.chain = chain
     }
 }
 

@@ -19,6 +19,14 @@ package struct CertificatePolicy: Equatable, Sendable {
         case list(RevocationList)
         /// The file is missing or malformed. As in etcd, all certificates are rejected.
         case unusable(reason: String)
+
+        /// Returns the reason why the serial numbers of the presented certificates are rejected; nil if there is none.
+        func rejection(of serials: some Sequence<ByteSlice>) -> CertificateRejection? {
+            switch self {
+            case .unusable(let reason): .unusableRevocationList(reason: reason)
+            case .list(let list): serials.first(where: list.contains).map { .revoked(serial: Bytes($0)) }
+            }
+        }
     }
 
     /// Go's limit for presented certificates, which bounds the time of a signature check (`crypto/tls`,
@@ -66,18 +74,18 @@ package struct CertificatePolicy: Equatable, Sendable {
         }
     }
 
+    func authorities(of party: Party) -> TrustedAuthorities? {
+        if case .client = party { clientAuthorities } else { serverAuthorities }
+    }
+
     private func verifyClient(
         _ chain: [Bytes], address: String?, unixSeconds: Int64
     ) throws(CertificateRejection) -> CertificateIdentity {
         guard let clientAuthorities else { return CertificateIdentity() }
         let (leaf, others) = try Self.parse(chain)
-        var search = PathSearch(
-            authorities: clientAuthorities, intermediates: others, purpose: .clientAuthentication,
-            unixSeconds: unixSeconds)
-        try search.run(from: leaf)
-        try checkRestrictions(leaf, others)
+        let verified = try verify(leaf, others, of: .client(address: address), clientAuthorities, unixSeconds)
         let hosts = checksClientAddress ? try Self.hostsToResolve(leaf.extensions.names, address: address) : []
-        return CertificateIdentity(commonName: leaf.subject.commonName, hostsToResolve: hosts)
+        return CertificateIdentity(commonName: leaf.subject.commonName, hostsToResolve: hosts, chain: verified)
     }
 
     private func verifyServer(
@@ -87,12 +95,8 @@ package struct CertificatePolicy: Equatable, Sendable {
         guard let serverAuthorities else { return CertificateIdentity() }
         let names = leaf.extensions.names
         if let host, !names.includes(host), !names.includes(discoveryDomain) { throw names.mismatch(host) }
-        var search = PathSearch(
-            authorities: serverAuthorities, intermediates: others, purpose: .serverAuthentication,
-            unixSeconds: unixSeconds)
-        try search.run(from: leaf)
-        try checkRestrictions(leaf, others)
-        return CertificateIdentity(commonName: leaf.subject.commonName)
+        let verified = try verify(leaf, others, of: .server(host: host), serverAuthorities, unixSeconds)
+        return CertificateIdentity(commonName: leaf.subject.commonName, chain: verified)
     }
 
     /// Parses all presented certificates. A malformed one is rejected even if no path needs it.
@@ -111,19 +115,18 @@ package struct CertificatePolicy: Equatable, Sendable {
         return (leaf, certificates.dropFirst())
     }
 
-    /// Checks the allowed names and the revocation list, which applies to all presented certificates.
-    private func checkRestrictions(_ leaf: Certificate, _ others: ArraySlice<Certificate>) throws(CertificateRejection)
-    {
+    /// Checks the path, the allowed names and the revocation list, which applies to all presented certificates.
+    private func verify(
+        _ leaf: Certificate, _ others: ArraySlice<Certificate>, of party: Party, _ authorities: TrustedAuthorities,
+        _ unixSeconds: Int64
+    ) throws(CertificateRejection) -> VerifiedChain {
+        var search = PathSearch(for: party, authorities: authorities, intermediates: others, unixSeconds: unixSeconds)
+        let (path, presented) = (try search.path(from: leaf), [leaf] + others)
         guard allowedCommonNames.isEmpty || allowedCommonNames.contains(leaf.subject.commonName),
             allowedHosts.isEmpty || allowedHosts.contains(where: leaf.extensions.names.includes)
         else { throw .notAllowed }
-        switch revocations {
-        case .unusable(let reason): throw .unusableRevocationList(reason: reason)
-        case .list(let list):
-            if let revoked = ([leaf] + others).first(where: list.contains) {
-                throw .revoked(serial: Bytes(revoked.serial))
-            }
-        }
+        if let rejection = revocations.rejection(of: presented.lazy.map(\.serial)) { throw rejection }
+        return VerifiedChain(of: party, path: path, presented: presented)
     }
 
     /// Checks a client's address as far as this is possible without lookups (etcd v3.6 `checkCertSAN`). A certificate
@@ -167,8 +170,6 @@ package enum CertificateRejection: Error, Equatable, Sendable, CustomStringConve
     case notAllowed
     case revoked(serial: Bytes)
     case unusableRevocationList(reason: String)
-    /// A `PolicyReview` has had no time for an established connection, whose client can connect again.
-    case notReviewed
 
     package var description: String {
         switch self {
@@ -203,7 +204,6 @@ package enum CertificateRejection: Error, Equatable, Sendable, CustomStringConve
             "transport: certificate serial "
                 + serial.map { String($0 >> 4, radix: 16) + String($0 & 15, radix: 16) }.joined() + " revoked"
         case .unusableRevocationList(let reason): reason
-        case .notReviewed: "too many certificates to verify after a change of the authorities or revocations"
         }
     }
 

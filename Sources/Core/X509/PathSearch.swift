@@ -24,32 +24,60 @@ struct PathSearch {
     /// The reason why the first certificate with the issuer's name is not the issuer.
     private var hint: String?
 
-    init(authorities: TrustedAuthorities, intermediates: ArraySlice<Certificate>, purpose: ObjectID, unixSeconds: Int64)
-    {
+    init(
+        for party: CertificatePolicy.Party, authorities: TrustedAuthorities, intermediates: ArraySlice<Certificate>,
+        unixSeconds: Int64
+    ) {
         self.authorities = authorities
         self.intermediates = CertificatePool(intermediates)
-        self.purpose = purpose
+        purpose = if case .client = party { .clientAuthentication } else { .serverAuthentication }
         self.unixSeconds = unixSeconds
     }
 
-    /// Checks that a leaf has a valid path. A leaf that is itself trusted needs no issuer.
-    mutating func run(from leaf: Certificate) throws(CertificateRejection) {
+    /// Returns a valid path from a leaf to a trusted authority. A leaf that is itself trusted needs no issuer.
+    mutating func path(from leaf: Certificate) throws(CertificateRejection) -> [Certificate] {
         try leaf.checkUsable(unixSeconds: unixSeconds)
-        if authorities.pool.contains(leaf) { return try check([leaf]) }
-        if complete([leaf], last: leaf) { return }
-        if let pathRejection { throw pathRejection }
-        if issuerCount > Self.maxIssuerCount { throw .tooManySignatures }
-        throw issuerRejection ?? .unknownAuthority(hint: hint)
+        if authorities.pool.contains(encoding: leaf.encoding) {
+            try check([leaf])
+            return [leaf]
+        }
+        guard let path = complete([leaf], last: leaf) else { throw rejection }
+        return path
     }
 
-    /// Tries all issuers of the last certificate, trusted ones first. Returns true if one leads to a valid path.
-    private mutating func complete(_ path: [Certificate], last: Certificate) -> Bool {
+    /// Tries the authorities that have the name and the key of an issuer in a verified path. Returns nil if one of them
+    /// completes a valid path, and otherwise the reason.
+    mutating func rejection(ofRenewed links: [VerifiedChain.Link]) -> CertificateRejection? {
+        var path: [Certificate] = []
+        for count in links.indices.dropFirst() where authorities.hasKey(links[count].key) {
+            path += links[path.count..<count].compactMap { try? Certificate(der: $0.encoding) }
+            assertAlways(path.count == count, "verified certificates are well-formed")
+            for index in authorities.pool.possibleIssuers(of: path[count - 1]) {
+                let issuer = authorities.pool.certificates[index]
+                guard issuer.publicKeyEncoding == links[count].key, issuer.canSignCertificates,
+                    !issuer.isRepeated(in: path)
+                else { continue }
+                if accept(issuer, isTrusted: true, after: path), accept(path + [issuer]) { return nil }
+            }
+        }
+        return rejection
+    }
+
+    /// The most specific reason why no path has been found.
+    private var rejection: CertificateRejection {
+        if let pathRejection { return pathRejection }
+        if issuerCount > Self.maxIssuerCount { return .tooManySignatures }
+        return issuerRejection ?? .unknownAuthority(hint: hint)
+    }
+
+    /// Tries all issuers of the last certificate, trusted ones first. Returns the first valid path; nil if there is none.
+    private mutating func complete(_ path: [Certificate], last: Certificate) -> [Certificate]? {
         let candidates =
             authorities.pool.possibleIssuers(of: last).map { (index: $0, isTrusted: true) }
             + intermediates.possibleIssuers(of: last).map { (index: $0, isTrusted: false) }
         for (index, isTrusted) in candidates {
             issuerCount += 1
-            if issuerCount > Self.maxIssuerCount { return false }
+            if issuerCount > Self.maxIssuerCount { return nil }
             let issuer = (isTrusted ? authorities.pool : intermediates).certificates[index]
             if issuer.isRepeated(in: path) { continue }
             let key = { [authorities] in isTrusted ? authorities.keys[index] : ImportedKey(issuer.publicKey) }
@@ -58,15 +86,12 @@ struct PathSearch {
                 hint = hint ?? "\"\(reason)\" while trying to verify candidate authority certificate \"\(name)\""
                 continue
             }
-            do {
-                try check(issuer, isTrusted: isTrusted, intermediateCount: path.count - 1)
-            } catch {
-                issuerRejection = issuerRejection ?? error
-                continue
-            }
-            if isTrusted ? accept(path + [issuer]) : complete(path + [issuer], last: issuer) { return true }
+            guard accept(issuer, isTrusted: isTrusted, after: path) else { continue }
+            let longer = path + [issuer]
+            if isTrusted, accept(longer) { return longer }
+            if !isTrusted, let found = complete(longer, last: issuer) { return found }
         }
-        return false
+        return nil
     }
 
     /// Returns the reason if `issuer` has not signed a certificate, or may not sign it.
@@ -85,11 +110,18 @@ struct PathSearch {
         }
     }
 
-    /// Checks an issuer. Unlike in RFC 5280, self-issued certificates count for the path length.
-    private func check(_ issuer: Certificate, isTrusted: Bool, intermediateCount: Int) throws(CertificateRejection) {
-        try issuer.checkUsable(unixSeconds: unixSeconds)
-        guard isTrusted || issuer.extensions.isAuthority == true else { throw .notAnAuthority }
-        guard intermediateCount <= issuer.extensions.maxPathLength else { throw .pathTooLong }
+    /// Returns true if an issuer can follow a path, and records the reason otherwise. Unlike in RFC 5280, self-issued
+    /// certificates count for the path length.
+    private mutating func accept(_ issuer: Certificate, isTrusted: Bool, after path: [Certificate]) -> Bool {
+        do throws(CertificateRejection) {
+            try issuer.checkUsable(unixSeconds: unixSeconds)
+            guard isTrusted || issuer.extensions.isAuthority == true else { throw .notAnAuthority }
+            guard path.count - 1 <= issuer.extensions.maxPathLength else { throw .pathTooLong }
+            return true
+        } catch {
+            issuerRejection = issuerRejection ?? error
+            return false
+        }
     }
 
     /// Returns true if a complete path is valid, and records the reason otherwise.
@@ -132,9 +164,7 @@ struct CertificatePool {
         }
     }
 
-    func contains(_ certificate: Certificate) -> Bool {
-        indexesBySubject[certificate.subject.encoding] != nil && encodings.contains(certificate.encoding)
-    }
+    func contains(encoding: Bytes) -> Bool { encodings.contains(encoding) }
 
     /// Returns the indexes of the certificates whose subject is the issuer of `child`. As in Go 1.26
     /// (`crypto/x509/cert_pool.go`), key identifiers determine only the order: equal, missing on one side, different.
@@ -153,6 +183,7 @@ package struct TrustedAuthorities: Equatable, Sendable {
     let pool: CertificatePool
     /// The key of each certificate in `pool`; nil if it cannot verify signatures.
     let keys: [ImportedKey?]
+    private let keyEncodings: Set<ByteSlice>
     /// True for the authorities of the operating system. Their names are not sent to clients.
     let areFromSystem: Bool
     /// The number of damaged PEM blocks in the file, which are ignored as in etcd.
@@ -178,10 +209,14 @@ package struct TrustedAuthorities: Equatable, Sendable {
     private init(_ certificates: [Certificate], areFromSystem: Bool) {
         pool = CertificatePool(certificates)
         keys = pool.certificates.map { ImportedKey($0.publicKey) }
+        keyEncodings = Set(pool.certificates.map(\.publicKeyEncoding))
         self.areFromSystem = areFromSystem
     }
 
     package var isEmpty: Bool { pool.certificates.isEmpty }
+
+    /// Returns true if an authority has this field `subjectPublicKeyInfo` in DER.
+    func hasKey(_ encoding: ByteSlice) -> Bool { keyEncodings.contains(encoding) }
 
     package static func == (left: TrustedAuthorities, right: TrustedAuthorities) -> Bool {
         left.areFromSystem == right.areFromSystem && left.damagedCount == right.damagedCount

@@ -26,8 +26,8 @@ package struct RevocationList: Equatable, Sendable {
         }
     }
 
-    /// Returns true if the list has the serial number of a certificate.
-    func contains(_ certificate: Certificate) -> Bool { serials.contains(certificate.serial) }
+    /// Returns true if the list has a serial number, which must have no leading zeros.
+    func contains(serial: ByteSlice) -> Bool { serials.contains(serial) }
 
     private static func entries(of list: Bytes) -> [ByteSlice]? {
         var reader = DERReader(list[...])

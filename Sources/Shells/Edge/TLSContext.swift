@@ -19,9 +19,7 @@ package final class TLSContext: Sendable {
     }
 
     private struct Verified {
-        let credentials: Credentials
-        /// Time of the handshake in seconds since 1970.
-        let time: Int64
+        let chain: VerifiedChain
         /// Number of the policy that has accepted the connection.
         let policyNumber: UInt64
         /// Distinguishes connections with the same descriptor.
@@ -38,37 +36,10 @@ package final class TLSContext: Sendable {
         var reviewedPolicyNumber: UInt64?
     }
 
-    /// The verification of the established connections after a change of the policy.
-    private final class Review {
-        let latest: CertificateStore.Version
-        /// The longest chains come first, and are verified last.
-        var remaining: [(key: Int32, value: Verified)]
-        private var verdicts: PolicyReview
-        private var usedNanoseconds: UInt64 = 0
-
-        /// Takes the certificates of two consecutive checks of the files.
-        init(of connections: [Int32: Verified], previous: CertificateStore.Version, latest: CertificateStore.Version) {
-            self.latest = latest
-            remaining = connections.sorted { $0.value.credentials.chain.count > $1.value.credentials.chain.count }
-            let successor = latest.policyNumber == previous.policyNumber ? nil : latest.certificates.policy
-            verdicts = PolicyReview(previous.certificates.policy, successor: successor)
-        }
-
-        func rejection(of connection: Verified, now: Int64) -> CertificateRejection? {
-            let (credentials, start) = (connection.credentials, Poller.time())
-            defer { usedNanoseconds += Poller.time() - start }
-            verdicts.isOverdue = usedNanoseconds > TLSContext.maxReviewNanoseconds
-            return verdicts.rejection(
-                of: credentials.chain, from: credentials.party, handshakeTime: connection.time, now: now)
-        }
-    }
-
     /// Interval in nanoseconds between two checks whether the files have changed.
     private static let checkNanoseconds: UInt64 = 1_000_000_000
-    /// Time in nanoseconds after which a review lets handshakes run. Thousands of chains take seconds.
+    /// Time in nanoseconds after which a review lets handshakes run.
     private static let reviewNanoseconds: UInt64 = 2_000_000
-    /// Total time in nanoseconds after which a review ends the connections that it has not verified.
-    private static let maxReviewNanoseconds: UInt64 = 10_000_000_000
 
     let store: CertificateStore
     private let role: Role
@@ -112,11 +83,9 @@ package final class TLSContext: Sendable {
     // MARK: Established connections
 
     /// Registers a connection whose certificates a policy has accepted.
-    func remember(_ descriptor: Int32, _ credentials: Credentials, policyNumber: UInt64) {
-        let time = Self.unixSeconds()
+    func remember(_ descriptor: Int32, _ chain: VerifiedChain, policyNumber: UInt64) {
         state.withLock { state in
-            state.connections[descriptor] = Verified(
-                credentials: credentials, time: time, policyNumber: policyNumber, number: state.nextNumber)
+            state.connections[descriptor] = Verified(chain: chain, policyNumber: policyNumber, number: state.nextNumber)
             state.nextNumber += 1
             if state.reviewedPolicyNumber != policyNumber { state.reviewedPolicyNumber = nil }
         }
@@ -138,7 +107,7 @@ package final class TLSContext: Sendable {
             let latest = state.withLock(\.connections.isEmpty) ? nil : current().version
             guard let previous, let latest else { return watchFiles(on: poller, previous: latest) }
             let outdated = takeConnections(before: previous.policyNumber)
-            continueReview(Review(of: outdated, previous: previous, latest: latest), on: poller)
+            review(outdated[...], previous: previous, latest: latest, on: poller)
         }
     }
 
@@ -150,17 +119,27 @@ package final class TLSContext: Sendable {
         }
     }
 
-    /// Verifies some connections in each poll, and then continues to watch the files.
-    private func continueReview(_ review: Review, on poller: Poller) {
+    /// Checks some connections in each poll, and then continues to watch the files.
+    private func review(
+        _ connections: Slice<[Int32: Verified]>, previous: CertificateStore.Version, latest: CertificateStore.Version,
+        on poller: Poller
+    ) {
         let (deadline, now) = (Poller.time() + Self.reviewNanoseconds, Self.unixSeconds())
-        while let (descriptor, connection) = review.remaining.popLast() {
-            if let rejection = review.rejection(of: connection, now: now) { end(descriptor, connection, rejection) }
+        var remaining = connections
+        while let (descriptor, connection) = remaining.popFirst() {
+            if previous.certificates.policy.rejection(of: connection.chain, unixSeconds: now) != nil,
+                let rejection = latest.certificates.policy.rejection(of: connection.chain, unixSeconds: now)
+            {
+                end(descriptor, connection, rejection)
+            }
             guard Poller.time() >= deadline else { continue }
             // Unlike a task, a timer does not delay the poller's close.
-            poller.schedule(at: deadline) { [self] isDue in if isDue { continueReview(review, on: poller) } }
+            poller.schedule(at: deadline) { [self] isDue in
+                if isDue { review(remaining, previous: previous, latest: latest, on: poller) }
+            }
             return
         }
-        watchFiles(on: poller, previous: review.latest)
+        watchFiles(on: poller, previous: latest)
     }
 
     private func end(_ descriptor: Int32, _ connection: Verified, _ rejection: CertificateRejection) {

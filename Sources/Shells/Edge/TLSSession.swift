@@ -48,7 +48,7 @@ final class TLSSession {
     private(set) var writeFailure: NetworkError?
     /// Memory in bytes that the steps of the handshake have added.
     private(set) var handshakeByteCount = 0
-    /// Length in bytes of the other side's verified certificates, which the context keeps until the end.
+    /// Memory in bytes of the other side's verified certificates, which the context keeps until the end.
     private(set) var chainByteCount = 0
 
     init(_ context: TLSContext, socket: Socket, party: CertificatePolicy.Party) {
@@ -113,17 +113,19 @@ final class TLSSession {
         guard case .success(let identity)? = verdict.take() else {
             return .failed(.tls("tls: the certificate was not verified"))
         }
-        let credentials = Credentials(chain: exchange(&chain, with: []), party: party)
-        // The other side can delay the end of its handshake until after a revocation.
-        let version = context.store.current(needsIdentity: false)
-        if version.policyNumber != configuration.version.policyNumber,
-            case .failure(let rejection) = version.certificates.policy.verify(
-                credentials.chain, of: party, unixSeconds: TLSContext.unixSeconds())
-        {
-            return .failed(.tls("\(rejection)"))
+        chain = []
+        if let verified = identity.chain {
+            // The other side can delay the end of its handshake until after a revocation.
+            let version = context.store.current(needsIdentity: false)
+            if version.policyNumber != configuration.version.policyNumber,
+                let rejection = version.certificates.policy.rejection(
+                    of: verified, unixSeconds: TLSContext.unixSeconds())
+            {
+                return .failed(.tls("\(rejection)"))
+            }
+            context.remember(socket.descriptor, verified, policyNumber: version.policyNumber)
+            chainByteCount = verified.byteCount
         }
-        context.remember(socket.descriptor, credentials, policyNumber: version.policyNumber)
-        chainByteCount = credentials.chain.reduce(0) { $0 + $1.count }
         // OpenSSL's parsed copies are not needed, and can be twelve times as large.
         while let parsed = unsafe OPENSSL_sk_pop(SSL_get_peer_cert_chain(ssl)) {
             unsafe X509_free(OpaquePointer(parsed))
