@@ -91,6 +91,19 @@ import Testing
         #expect(throws: NetworkError.self) { try port.connect(TestTLS(.client)) }
     }
 
+    /// OpenSSL ignores these messages, so the server needs no certificate to send them until the timeout.
+    @Test func helloRequestsDuringTheHandshakeAreLimited() throws {
+        let (listener, thread) = (RawListener(), try PollerThread(name: "test"))
+        defer { thread.stop() }
+        let results = Mailbox<Result<Connection, NetworkError>>()
+        let dialer = Dialer(.patient(try TestTLS(.client)), on: thread.poller)
+        dialer.connect(to: try endpoint("https://127.0.0.1:\(listener.port)")) { results.put($0) }
+        let server = try #require(listener.accept(withinMilliseconds: 60_000))
+        #expect(server.write(Array(repeatElement([0x16, 3, 3, 0, 4, 0, 0, 0, 0], count: 17).joined())))
+        server.endWriting()
+        #expect(throws: NetworkError.tls("tls: too many unexpected messages")) { try results.take().get() }
+    }
+
     @Test func closingThePollerCompletesEveryDial() throws {
         let (listener, thread) = (RawListener(), try PollerThread(name: "test"))
         let dialer = Dialer(.patient(try TestTLS(.client)), on: thread.poller)

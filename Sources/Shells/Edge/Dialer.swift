@@ -92,6 +92,8 @@ private final class Dial {
     private var firstError: NetworkError?
     private var timeout: Poller.Timer?
     private var fallback: Poller.Timer?
+    /// Whether a task will continue the handshake. Each event would otherwise start a further chain of tasks.
+    private var isStepQueued = false
 
     init(
         to endpoint: HTTPEndpoint, _ settings: Dialer.Settings, _ poller: Poller,
@@ -181,7 +183,7 @@ private final class Dial {
     }
 
     private func advance(_ connection: Connection, _ text: String) {
-        guard !connection.isClosed, completion != nil else { return }
+        guard !connection.isClosed, completion != nil, !isStepQueued else { return }
         if connection.tls != nil { return continueHandshake(connection, text) }
         var (number, length) = (Int32(0), socklen_t(MemoryLayout<Int32>.size))
         _ = unsafe getsockopt(connection.socket.descriptor, SOL_SOCKET, SO_ERROR, &number, &length)
@@ -203,7 +205,13 @@ private final class Dial {
 
     private func continueHandshake(_ connection: Connection, _ text: String) {
         switch connection.tls?.continueHandshake() {
-        case .inProgress?: if connection.mayHaveInput { poller.enqueue { [self] in advance(connection, text) } }
+        case .inProgress?:
+            guard connection.mayHaveInput else { return }
+            isStepQueued = true
+            poller.enqueue { [self] in
+                isStepQueued = false
+                advance(connection, text)
+            }
         case .complete?:
             connection.origin.isSecure = true
             finish(.success(connection))

@@ -21,8 +21,8 @@ final class TLSSession {
     /// Maximum number of the socket's reads in a turn, which suffices for 64 KiB of data. OpenSSL would otherwise not
     /// return as long as records without data arrive.
     private static let maxReadCount = 5
-    /// Maximum number of messages such as key updates between two records with data, as in Go. A turn ends after as
-    /// many.
+    /// Maximum number of messages in a handshake, and of those such as key updates in a turn without data. It is Go's
+    /// limit for useless records.
     private static let maxMessageCount = 16
 
     let ssl: OpaquePointer
@@ -35,7 +35,7 @@ final class TLSSession {
     private var chain: [Bytes] = []
     /// The decision about the certificates; nil until they have arrived.
     private var verdict: Result<CertificateIdentity, CertificateRejection>?
-    /// The work of the current call of `read` or `continueHandshake`.
+    /// The work of the current call of `read` or `continueHandshake`. The messages of a handshake count together.
     private var turn = (readCount: 0, messageCount: 0)
     /// Whether OpenSSL has waited for the socket since it last returned data.
     private var isStarved = false
@@ -93,11 +93,13 @@ final class TLSSession {
     /// Continues the handshake with the socket's input.
     func continueHandshake() -> Handshake {
         ERR_clear_error()
-        turn = (0, 0)
+        turn.readCount = 0
         let balance = martlet_openssl_balance()
         let outcome = unsafe SSL_do_handshake(ssl)
         handshakeByteCount += martlet_openssl_balance() - balance
         socket.flush()
+        // A client ignores any number of `HelloRequest`s.
+        guard turn.messageCount <= Self.maxMessageCount else { return .failed(Self.flood) }
         guard outcome == 1 else {
             switch end(after: outcome) {
             case nil: return .inProgress
