@@ -70,7 +70,7 @@ struct PathSearch {
         return issuerRejection ?? .unknownAuthority(hint: hint)
     }
 
-    /// Tries all issuers of the last certificate, trusted ones first. Returns the first valid path; nil if there is none.
+    /// Tries all issuers of the last certificate, trusted ones first. Returns the first valid path, or nil.
     private mutating func complete(_ path: [Certificate], last: Certificate) -> [Certificate]? {
         let candidates =
             authorities.pool.possibleIssuers(of: last).map { (index: $0, isTrusted: true) }
