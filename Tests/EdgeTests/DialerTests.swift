@@ -1,5 +1,6 @@
 import Glibc
 import Platform
+import Primitives
 import RawSockets
 import Testing
 
@@ -102,6 +103,24 @@ import Testing
         #expect(server.write(Array(repeatElement([0x16, 3, 3, 0, 4, 0, 0, 0, 0], count: 17).joined())))
         server.endWriting()
         #expect(throws: NetworkError.tls("tls: too many unexpected messages")) { try results.take().get() }
+    }
+
+    /// Each step reads at most 80 KiB. The input is an incomplete message in short records, with empty ones between.
+    @Test func closingThePollerEndsAHandshakeWithWaitingInput() throws {
+        let (listener, poller) = (RawListener(), try Poller())
+        let results = Mailbox<Result<Connection, NetworkError>>()
+        let dialer = Dialer(.patient(try TestTLS(.client)), on: poller)
+        dialer.connect(to: try endpoint("https://127.0.0.1:\(listener.port)")) { results.put($0) }
+        poller.poll(timeoutNanoseconds: 0)
+        let server = try #require(listener.accept(withinMilliseconds: 60_000))
+        try poller.run { !server.isSilent(forMilliseconds: 0) }
+        let filler = Bytes(repeatElement([0x16, 3, 3, 0, 0], count: 30).joined()) + [0x16, 3, 3, 0, 1, 0]
+        #expect(
+            server.write(
+                [0x16, 3, 3, 0, 4, 2, 0, 0x40, 0] + repeatElement(filler, count: 600).joined() + [0xFF, 0, 0, 0, 0]))
+        poller.poll(timeoutNanoseconds: 1_000_000_000)
+        poller.close()
+        #expect(throws: NetworkError.closed) { try results.take().get() }
     }
 
     @Test func closingThePollerCompletesEveryDial() throws {

@@ -92,7 +92,7 @@ private final class Dial {
     private var firstError: NetworkError?
     private var timeout: Poller.Timer?
     private var fallback: Poller.Timer?
-    /// Whether a task will continue the handshake. Each event would otherwise start a further chain of tasks.
+    /// Whether a timer will continue the handshake. Each event would otherwise start a further chain of steps.
     private var isStepQueued = false
 
     init(
@@ -208,9 +208,10 @@ private final class Dial {
         case .inProgress?:
             guard connection.mayHaveInput else { return }
             isStepQueued = true
-            poller.enqueue { [self] in
+            // Unlike a task, a timer does not delay the poller's close.
+            poller.schedule(at: Poller.time()) { [self] isDue in
                 isStepQueued = false
-                advance(connection, text)
+                if isDue { advance(connection, text) }
             }
         case .complete?:
             connection.origin.isSecure = true
