@@ -1,3 +1,4 @@
+import Platform
 import Primitives
 import Testing
 import X509
@@ -56,29 +57,49 @@ import X509
         try clients[0].expect("open")
     }
 
-    /// No policy accepts these connections, so a rejection shows that a review has reached one.
-    @Test func connectionsAreReviewedInSlicesAndOnlyForANewPolicy() throws {
-        let (tls, poller, count) = (try TestTLS(.server, authorities: TestIdentity.b), try Poller(), 20_000)
-        defer { poller.close() }
+    /// Registers connections that no policy accepts, so that a rejection shows that a review has reached one.
+    private func addConnections(_ count: Int, to tls: TestTLS) throws {
         let other = try TestTLS(.server, authorities: TestIdentity.a).context.current().version.certificates
         let identity = other.policy.verify(
             try #require(other.server).chain, of: .client(address: nil), unixSeconds: TLSContext.unixSeconds())
         let chain = try #require(identity.get().chain)
         for number in 1...count { tls.context.remember(-Int32(number), chain, policyNumber: 0) }
+    }
+
+    /// Returns the number of rejections in a poll, which waits for the next timer.
+    private func poll(_ poller: Poller, _ tls: TestTLS) -> Int {
+        poller.poll(timeoutNanoseconds: .max)
+        var rejectedCount = 0
+        while !tls.rejections.isEmpty, (try? tls.rejections.take()) != nil { rejectedCount += 1 }
+        return rejectedCount
+    }
+
+    @Test func connectionsAreReviewedInSlicesAndOnlyForANewPolicy() throws {
+        let (tls, poller, count) = (try TestTLS(.server, authorities: TestIdentity.b), try Poller(), 20_000)
+        defer { poller.close() }
+        try addConnections(count, to: tls)
         tls.context.watchFiles(on: poller)
-        /// Returns the number of rejections in a poll, which waits for the next timer.
-        func poll() -> Int {
-            poller.poll(timeoutNanoseconds: .max)
-            var rejectedCount = 0
-            while !tls.rejections.isEmpty, (try? tls.rejections.take()) != nil { rejectedCount += 1 }
-            return rejectedCount
-        }
         try tls.replaceIdentity(TestIdentity.c)
-        #expect((0..<3).map { _ in poll() } == [0, 0, 0])
+        #expect((0..<3).map { _ in poll(poller, tls) } == [0, 0, 0])
         try tls.replaceAuthorities(TestIdentity.c)
         var counts: [Int] = []
-        while counts.reduce(0, +) < count, counts.count(where: { $0 == 0 }) < 8 { counts.append(poll()) }
+        while counts.reduce(0, +) < count, counts.count(where: { $0 == 0 }) < 8 { counts.append(poll(poller, tls)) }
         #expect(counts.reduce(0, +) == count && !counts.contains(count))
+    }
+
+    /// Eight polls with 2 ms each do not suffice for this review.
+    @Test func aReviewReceivesAsMuchTimeAsTheTasksOfItsPoll() throws {
+        let (tls, poller, count) = (try TestTLS(.server, authorities: TestIdentity.b), try Poller(), 2000)
+        defer { poller.close() }
+        try addConnections(count, to: tls)
+        try tls.replaceAuthorities(TestIdentity.c)
+        tls.context.watchFiles(on: poller)
+        var total = 0
+        for _ in 0..<8 where total < count {
+            poller.enqueue { Pause.sleep(nanoseconds: 1_000_000_000) }
+            total += poll(poller, tls)
+        }
+        #expect(total == count)
     }
 
     @Test func removingAnAuthorityEndsConnectionsToItsServers() throws {

@@ -38,7 +38,7 @@ package final class TLSContext: Sendable {
 
     /// Interval in nanoseconds between two checks whether the files have changed.
     private static let checkNanoseconds: UInt64 = 1_000_000_000
-    /// Time in nanoseconds after which a review lets handshakes run.
+    /// Minimum time in nanoseconds after which a review lets handshakes run.
     private static let reviewNanoseconds: UInt64 = 2_000_000
 
     let store: CertificateStore
@@ -124,7 +124,9 @@ package final class TLSContext: Sendable {
         _ connections: Slice<[Int32: Verified]>, previous: CertificateStore.Version, latest: CertificateStore.Version,
         on poller: Poller
     ) {
-        let (deadline, now) = (Poller.time() + Self.reviewNanoseconds, Self.unixSeconds())
+        // A review receives as much time as the earlier work of the poll, so that slow handshakes cannot starve it.
+        let (start, now) = (Poller.time(), Self.unixSeconds())
+        let deadline = start + max(Self.reviewNanoseconds, start - poller.wakeTime)
         var remaining = connections
         while let (descriptor, connection) = remaining.popFirst() {
             if previous.certificates.policy.rejection(of: connection.chain, unixSeconds: now) != nil,
