@@ -81,6 +81,7 @@ private func verify(_ chain: [Bytes], _ policy: CertificatePolicy) {
                 guard case .failure(let rejection) = changed.verify(chain, of: party, unixSeconds: time) else {
                     continue
                 }
+                if case .notYetValid = rejection { continue }
                 assertAlways(
                     [.tooManySignatures, .tooManyConstraints].contains(rejection),
                     "a connection continues although its chain is rejected")

@@ -31,14 +31,14 @@ import Testing
 
     /// OpenSSL's configuration can disable an algorithm. The library context of this test applies only to its thread.
     @Test func aSignatureIsInvalidIfOpenSSLCannotVerifyIt() throws {
-        let (authority, chain) = (root.selfSigned, [leaf.signed(by: root)])
+        let certificate = try Certificate(der: root.selfSigned)
         let library = unsafe OSSL_LIB_CTX_new()
         let previous = unsafe OSSL_LIB_CTX_set0_default(library)
         defer { unsafe OSSL_LIB_CTX_free(OSSL_LIB_CTX_set0_default(previous)) }
-        let policy = try CertificatePolicy(trusting: authority)
-        #expect(policy.rejection(chain) == nil)
+        let key = try #require(ImportedKey(certificate.publicKey))
+        #expect(key.isValid(certificate.signature, of: certificate.signedBytes, certificate.signatureAlgorithm))
         try #require(unsafe EVP_set_default_properties(library, "provider=none") == 1)
-        #expect(isUnknown(policy.rejection(chain), because: "invalid signature"))
+        #expect(!key.isValid(certificate.signature, of: certificate.signedBytes, certificate.signatureAlgorithm))
     }
 
     @Test func keyUsages() throws {

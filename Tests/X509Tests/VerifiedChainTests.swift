@@ -18,6 +18,16 @@ import Testing
             policy.verify(chain, of: .client(address: nil), unixSeconds: TestCertificate.now).get().chain)
     }
 
+    private func policy(trusting authority: Bytes, revoking serial: Bytes) throws -> CertificatePolicy {
+        let time = DERTag.utcTime.encode("200101000000Z".utf8)
+        let entries = sequence(sequence(DERTag.integer.encode(serial), time))
+        let list = sequence(
+            sequence(root.algorithm, root.subject, time, entries), root.algorithm, DERTag.bitString.encode([0]))
+        var policy = try CertificatePolicy(trusting: authority)
+        policy.revocations = .list(try #require(RevocationList(file: list)))
+        return policy
+    }
+
     @Test func aChangedAuthorityHasTheVerdictOfANewHandshake() throws {
         let (chain, trusted) = ([leaf.signed(by: middle), other.selfSigned, middle.signed(by: root)], root.selfSigned)
         func restricted(_ restriction: Bytes) -> Bytes { root.with { $0.extensions.append(restriction) }.selfSigned }
@@ -50,6 +60,25 @@ import Testing
         }
     }
 
+    @Test func aRenewedAuthorityNeedNotBeValidYet() throws {
+        let connection = try verified([leaf.signed(by: root)], by: root.selfSigned)
+        let renewed = root.with { $0.validity = ["310101000000Z", "490101000000Z"] }.selfSigned
+        #expect(
+            try CertificatePolicy(trusting: renewed).rejection(of: connection, unixSeconds: TestCertificate.now) == nil)
+    }
+
+    @Test(arguments: [31, 32, 95_000])
+    func aLongSerialNumberIsNotKeptButCanBeRevoked(byteCount: Int) throws {
+        let (serial, trusted) = (Bytes(repeating: 1, count: byteCount), root.selfSigned)
+        let connection = try verified(
+            [leaf.signed(by: root), other.with { $0.serial = serial }.selfSigned], by: trusted)
+        #expect(connection.byteCount < 2000)
+        let rejections = try [serial, serial.dropLast() + [2]].map {
+            try policy(trusting: trusted, revoking: $0).rejection(of: connection, unixSeconds: TestCertificate.now)
+        }
+        #expect(rejections == [.revoked(serial: byteCount < 32 ? serial : SHA256.digest(serial)), nil])
+    }
+
     @Test func anotherPathNeedsANewHandshake() throws {
         let chain = [leaf.signed(by: root), root.signed(by: other)]
         let (connection, policy) = (
@@ -62,11 +91,7 @@ import Testing
     @Test(arguments: [1, 2, 3, 4] as [UInt8])
     func revocationsApplyToAllPresentedCertificates(serial: UInt8) throws {
         let (chain, trusted) = ([leaf.signed(by: middle), other.selfSigned, middle.signed(by: root)], root.selfSigned)
-        let time = DERTag.utcTime.encode("200101000000Z".utf8)
-        let fields = sequence(root.algorithm, root.subject, time, sequence(sequence(encode(serial), time)))
-        var policy = try CertificatePolicy(trusting: trusted)
-        policy.revocations = .list(
-            try #require(RevocationList(file: sequence(fields, root.algorithm, DERTag.bitString.encode([0])))))
+        let policy = try policy(trusting: trusted, revoking: [serial])
         let rejection = policy.rejection(of: try verified(chain, by: trusted), unixSeconds: TestCertificate.now)
         #expect(rejection == (serial == 1 ? nil : .revoked(serial: [serial])))
     }

@@ -5,7 +5,7 @@ package final class Certificate: Sendable {
     /// The certificate in DER.
     let encoding: Bytes
     /// The serial number without leading zeros.
-    let serial: ByteSlice
+    let serial: Fingerprint
     let issuer: DistinguishedName
     let subject: DistinguishedName
     /// The start of the validity, in seconds since 1970.
@@ -14,7 +14,7 @@ package final class Certificate: Sendable {
     package let notAfter: Int64
     let publicKey: PublicKey
     /// The field `subjectPublicKeyInfo` in DER.
-    let publicKeyEncoding: ByteSlice
+    private let publicKeyEncoding: ByteSlice
     let extensions: CertificateExtensions
     private let version: Int
     /// The part of the certificate that the signature covers.
@@ -38,7 +38,7 @@ package final class Certificate: Sendable {
         version = try require(Self.version(&fields), "version")
         let serial = try require(fields.integerBytes(), "serial number")
         guard !serial.isNegativeInteger else { throw MalformedCertificate("negative serial number") }
-        self.serial = serial.drop { $0 == 0 }
+        self.serial = Fingerprint(serial.drop { $0 == 0 })
         var algorithm = DERReader(try require(fields.encoding(.sequence), "signature algorithm identifier"))
         guard outer.encoding(.sequence) == algorithm.rest else {
             throw MalformedCertificate("inner and outer signature algorithm identifiers don't match")
@@ -66,6 +66,9 @@ package final class Certificate: Sendable {
         }
         return number + 1
     }
+
+    var fingerprint: Fingerprint { Fingerprint(encoding[...]) }
+    var keyFingerprint: Fingerprint { Fingerprint(publicKeyEncoding) }
 
     /// True if the key may sign certificates. Versions 1 and 2 have no extensions that could forbid it.
     var canSignCertificates: Bool { (extensions.isAuthority ?? (version < 3)) && extensions.permitsSigningCertificates }

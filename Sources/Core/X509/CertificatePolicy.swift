@@ -21,10 +21,10 @@ package struct CertificatePolicy: Equatable, Sendable {
         case unusable(reason: String)
 
         /// Returns the reason why the serial numbers of the presented certificates are rejected; nil if there is none.
-        func rejection(of serials: some Sequence<ByteSlice>) -> CertificateRejection? {
+        func rejection(of serials: [Fingerprint]) -> CertificateRejection? {
             switch self {
             case .unusable(let reason): .unusableRevocationList(reason: reason)
-            case .list(let list): serials.first(where: list.contains).map { .revoked(serial: Bytes($0)) }
+            case .list(let list): serials.first(where: list.contains).map { .revoked(serial: $0.bytes) }
             }
         }
     }
@@ -121,12 +121,13 @@ package struct CertificatePolicy: Equatable, Sendable {
         _ unixSeconds: Int64
     ) throws(CertificateRejection) -> VerifiedChain {
         var search = PathSearch(for: party, authorities: authorities, intermediates: others, unixSeconds: unixSeconds)
-        let (path, presented) = (try search.path(from: leaf), [leaf] + others)
+        let path = try search.path(from: leaf)
         guard allowedCommonNames.isEmpty || allowedCommonNames.contains(leaf.subject.commonName),
             allowedHosts.isEmpty || allowedHosts.contains(where: leaf.extensions.names.includes)
         else { throw .notAllowed }
-        if let rejection = revocations.rejection(of: presented.lazy.map(\.serial)) { throw rejection }
-        return VerifiedChain(of: party, path: path, presented: presented)
+        let chain = VerifiedChain(of: party, path: path, presented: [leaf] + others)
+        if let rejection = revocations.rejection(of: chain.serials) { throw rejection }
+        return chain
     }
 
     /// Checks a client's address as far as this is possible without lookups (etcd v3.6 `checkCertSAN`). A certificate
@@ -168,6 +169,7 @@ package enum CertificateRejection: Error, Equatable, Sendable, CustomStringConve
     case wrongAddress(String, valid: [String])
     /// The certificate has none of the allowed common names or hosts.
     case notAllowed
+    /// A serial number of 32 bytes or more is replaced by its SHA-256.
     case revoked(serial: Bytes)
     case unusableRevocationList(reason: String)
 

@@ -37,7 +37,7 @@ struct PathSearch {
     /// Returns a valid path from a leaf to a trusted authority. A leaf that is itself trusted needs no issuer.
     mutating func path(from leaf: Certificate) throws(CertificateRejection) -> [Certificate] {
         try leaf.checkUsable(unixSeconds: unixSeconds)
-        if authorities.pool.contains(encoding: leaf.encoding) {
+        if authorities.hasCertificate(leaf.fingerprint) {
             try check([leaf])
             return [leaf]
         }
@@ -54,10 +54,12 @@ struct PathSearch {
             assertAlways(path.count == count, "verified certificates are well-formed")
             for index in authorities.pool.possibleIssuers(of: path[count - 1]) {
                 let issuer = authorities.pool.certificates[index]
-                guard issuer.publicKeyEncoding == links[count].key, issuer.canSignCertificates,
+                guard issuer.keyFingerprint == links[count].key, issuer.canSignCertificates,
                     !issuer.isRepeated(in: path)
                 else { continue }
-                if accept(issuer, isTrusted: true, after: path), accept(path + [issuer]) { return nil }
+                // The clock of the machine that has renewed the authority can be ahead.
+                let time = max(unixSeconds, issuer.notBefore)
+                if accept(issuer, isTrusted: true, after: path, at: time), accept(path + [issuer]) { return nil }
             }
         }
         return rejection
@@ -86,7 +88,7 @@ struct PathSearch {
                 hint = hint ?? "\"\(reason)\" while trying to verify candidate authority certificate \"\(name)\""
                 continue
             }
-            guard accept(issuer, isTrusted: isTrusted, after: path) else { continue }
+            guard accept(issuer, isTrusted: isTrusted, after: path, at: unixSeconds) else { continue }
             let longer = path + [issuer]
             if isTrusted, accept(longer) { return longer }
             if !isTrusted, let found = complete(longer, last: issuer) { return found }
@@ -112,7 +114,9 @@ struct PathSearch {
 
     /// Returns true if an issuer can follow a path, and records the reason otherwise. Unlike in RFC 5280, self-issued
     /// certificates count for the path length.
-    private mutating func accept(_ issuer: Certificate, isTrusted: Bool, after path: [Certificate]) -> Bool {
+    private mutating func accept(
+        _ issuer: Certificate, isTrusted: Bool, after path: [Certificate], at unixSeconds: Int64
+    ) -> Bool {
         do throws(CertificateRejection) {
             try issuer.checkUsable(unixSeconds: unixSeconds)
             guard isTrusted || issuer.extensions.isAuthority == true else { throw .notAnAuthority }
@@ -155,16 +159,14 @@ struct CertificatePool {
     /// The certificates in their original order.
     private(set) var certificates: [Certificate] = []
     private var indexesBySubject: [ByteSlice: [Int]] = [:]
-    private var encodings: Set<Bytes> = []
+    private(set) var fingerprints: Set<Fingerprint> = []
 
     init(_ list: some Sequence<Certificate>) {
-        for certificate in list where encodings.insert(certificate.encoding).inserted {
+        for certificate in list where fingerprints.insert(certificate.fingerprint).inserted {
             indexesBySubject[certificate.subject.encoding, default: []].append(certificates.count)
             certificates.append(certificate)
         }
     }
-
-    func contains(encoding: Bytes) -> Bool { encodings.contains(encoding) }
 
     /// Returns the indexes of the certificates whose subject is the issuer of `child`. As in Go 1.26
     /// (`crypto/x509/cert_pool.go`), key identifiers determine only the order: equal, missing on one side, different.
@@ -183,7 +185,7 @@ package struct TrustedAuthorities: Equatable, Sendable {
     let pool: CertificatePool
     /// The key of each certificate in `pool`; nil if it cannot verify signatures.
     let keys: [ImportedKey?]
-    private let keyEncodings: Set<ByteSlice>
+    private let keyFingerprints: Set<Fingerprint>
     /// True for the authorities of the operating system. Their names are not sent to clients.
     let areFromSystem: Bool
     /// The number of damaged PEM blocks in the file, which are ignored as in etcd.
@@ -209,14 +211,14 @@ package struct TrustedAuthorities: Equatable, Sendable {
     private init(_ certificates: [Certificate], areFromSystem: Bool) {
         pool = CertificatePool(certificates)
         keys = pool.certificates.map { ImportedKey($0.publicKey) }
-        keyEncodings = Set(pool.certificates.map(\.publicKeyEncoding))
+        keyFingerprints = Set(pool.certificates.map(\.keyFingerprint))
         self.areFromSystem = areFromSystem
     }
 
     package var isEmpty: Bool { pool.certificates.isEmpty }
 
-    /// Returns true if an authority has this field `subjectPublicKeyInfo` in DER.
-    func hasKey(_ encoding: ByteSlice) -> Bool { keyEncodings.contains(encoding) }
+    func hasCertificate(_ certificate: Fingerprint) -> Bool { pool.fingerprints.contains(certificate) }
+    func hasKey(_ key: Fingerprint) -> Bool { keyFingerprints.contains(key) }
 
     package static func == (left: TrustedAuthorities, right: TrustedAuthorities) -> Bool {
         left.areFromSystem == right.areFromSystem && left.damagedCount == right.damagedCount

@@ -7,7 +7,7 @@ package struct RevocationList: Equatable, Sendable {
     private static let label = "X509 CRL"
 
     /// Absolute values without leading zeros.
-    private var serials: Set<ByteSlice> = []
+    private var serials: Set<Fingerprint> = []
 
     /// Creates an empty list.
     package init() {}
@@ -26,10 +26,9 @@ package struct RevocationList: Equatable, Sendable {
         }
     }
 
-    /// Returns true if the list has a serial number, which must have no leading zeros.
-    func contains(serial: ByteSlice) -> Bool { serials.contains(serial) }
+    func contains(serial: Fingerprint) -> Bool { serials.contains(serial) }
 
-    private static func entries(of list: Bytes) -> [ByteSlice]? {
+    private static func entries(of list: Bytes) -> [Fingerprint]? {
         var reader = DERReader(list[...])
         guard var outer = reader.nested(), var fields = outer.nested(), !fields.isAt(.integer) || fields.integer() == 1,
             let algorithm = fields.contents(.sequence), outer.contents(.sequence) == algorithm, outer.bits() != nil,
@@ -44,7 +43,7 @@ package struct RevocationList: Equatable, Sendable {
         return entries
     }
 
-    private static func entry(_ reader: inout DERReader) -> ByteSlice? {
+    private static func entry(_ reader: inout DERReader) -> Fingerprint? {
         guard var fields = reader.nested(), var serial = fields.integerBytes(), CalendarTime.read(&fields) != nil,
             fields.skipOptional(.sequence)
         else { return nil }
@@ -52,6 +51,6 @@ package struct RevocationList: Equatable, Sendable {
             // Negation in two's complement: the carry ends at the lowest byte that is not zero.
             serial = serial[..<lowest].map { ~$0 } + [0 &- serial[lowest]] + serial[(lowest + 1)...]
         }
-        return serial.drop { $0 == 0 }
+        return Fingerprint(serial.drop { $0 == 0 })
     }
 }
