@@ -157,6 +157,27 @@ def test_a_stolen_authority_does_not_delay_its_removal(tmp_path: Path) -> None:
         check("a connection with a short chain continues", honest.works(), server.log_tail())
 
 
+def test_costly_constraints_below_a_renewed_authority_do_not_delay_a_revocation(tmp_path: Path) -> None:
+    """Each check of these name constraints takes up to 0.3 s. Handshakes in the same second share one."""
+    certificates, root = Certificates(str(tmp_path)), x509.authority()
+    middle = x509.authority(root, more=x509.name_constraints(excluded=[f"DNS:{number}{'x' * 1990}" for number in range(24)]))
+    leaf, own = x509.leaf(middle, names=x509.alternative_names(*["DNS:*.a"] * 10_000)), Path(certificates.authority.certificate).read_bytes()
+    files = {"pair": leaf.pem + middle.pem + leaf.key.pem, "authorities": root.pem + own, "renewed": root.but().pem + own,
+             "revoked": x509.revocation_list(root, []), "new": x509.revocation_list(root, [1 << 60])}
+    victim = x509.leaf(root, serial=1 << 60)
+    for name, content in (files | {"victim": victim.pem + victim.key.pem}).items():
+        (tmp_path / name).write_bytes(content)
+    flags = ["--client-cert-auth", "--trusted-ca-file", str(tmp_path / "authorities"), "--client-crl-file", str(tmp_path / "revoked")]
+    with SecureServer(certificates, flags, certificates.authority.issue("permitted")) as server, contextlib.ExitStack() as stack:
+        contexts = [certificates.context("h2", pair=(str(tmp_path / name),) * 2) for name in ("victim", "pair")]
+        revoked, *costly = (stack.enter_context(contextlib.closing(Watch(server.endpoint, tls))) for tls in contexts[:1] + contexts[1:] * 500)
+        replace(str(tmp_path / "renewed"), str(tmp_path / "authorities"))
+        check("a connection continues with a renewed authority", not revoked.is_closed_within(3), server.log_tail())
+        replace(str(tmp_path / "new"), str(tmp_path / "revoked"))
+        check(f"a revoked connection is closed within {CLOSING_SECONDS} s", revoked.is_closed_within(CLOSING_SECONDS), "it is open")
+        check("a connection with costly constraints continues", costly[0].works(), server.log_tail())
+
+
 @pytest.mark.parametrize("together", [True, False], ids=["one record", "two records"])
 def test_no_pipelined_request_follows_a_revocation(together: bool, tmp_path: Path) -> None:
     """The put waits behind a lock, in the server or in its socket, until the connection has been closed."""

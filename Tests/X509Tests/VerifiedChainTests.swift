@@ -33,7 +33,7 @@ import Testing
         func restricted(_ restriction: Bytes) -> Bytes { root.with { $0.extensions.append(restriction) }.selfSigned }
         let permitting = [
             trusted, root.selfSigned, middle.selfSigned, chain[0], chain[2],
-            restricted(Extension.constraint(host("example"))),
+            restricted(Extension.usages(.clientAuthentication)),
         ]
         let rejecting = [
             other.selfSigned, chain[1], leaf.selfSigned, root.with { $0.key = TestKey() }.selfSigned,
@@ -77,6 +77,21 @@ import Testing
             try policy(trusting: trusted, revoking: $0).rejection(of: connection, unixSeconds: TestCertificate.now)
         }
         #expect(rejections == [.revoked(serial: byteCount < 32 ? serial : SHA256.digest(serial)), nil])
+    }
+
+    /// Their check can take 0.3 s for each connection.
+    @Test func changedNameConstraintsNeedANewHandshake() throws {
+        let authorities = ["example", "example", "a.example"].map { domain in
+            root.with { $0.extensions.append(Extension.constraint(host(domain))) }.selfSigned
+        }
+        let chain = [leaf.signed(by: root)]
+        let (connection, policies) = try (
+            verified(chain, by: authorities[0]),
+            (authorities + [root.selfSigned]).map { try CertificatePolicy(trusting: $0) }
+        )
+        #expect(policies.allSatisfy { $0.rejection(chain) == nil })
+        let results = policies.map { $0.rejection(of: connection, unixSeconds: TestCertificate.now) == nil }
+        #expect(results == [true, true, false, true])
     }
 
     @Test func anotherPathNeedsANewHandshake() throws {

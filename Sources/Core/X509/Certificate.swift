@@ -68,7 +68,8 @@ package final class Certificate: Sendable {
     }
 
     var fingerprint: Fingerprint { Fingerprint(encoding[...]) }
-    var keyFingerprint: Fingerprint { Fingerprint(publicKeyEncoding) }
+    var subjectAndKey: Fingerprint { Fingerprint(subject.encoding + publicKeyEncoding) }
+    var nameConstraints: Fingerprint { Fingerprint(extensions.nameConstraintsEncoding) }
 
     /// True if the key may sign certificates. Versions 1 and 2 have no extensions that could forbid it.
     var canSignCertificates: Bool { (extensions.isAuthority ?? (version < 3)) && extensions.permitsSigningCertificates }

@@ -11,6 +11,8 @@ struct CertificateExtensions {
     private(set) var authorityKeyID: ByteSlice = []
     private(set) var names = AlternativeNames()
     private(set) var nameConstraints: NameConstraints?
+    /// The name constraints in DER; empty if there are none.
+    private(set) var nameConstraintsEncoding: ByteSlice = []
     private(set) var policies = PolicyExtensions()
     /// True if a critical extension is unknown, or has contents that are not enforced.
     private(set) var hasUnhandledCritical = false
@@ -63,6 +65,7 @@ struct CertificateExtensions {
             names = try require(AlternativeNames(&value), "subject alternative names")
             return names.count > 0
         case .nameConstraints:
+            nameConstraintsEncoding = value.rest
             nameConstraints = try require(NameConstraints(&value), "NameConstraints extension")
             return nameConstraints?.hasUnknownTypes == false
         case .subjectKeyIdentifier where isCritical, .authorityKeyIdentifier where isCritical:

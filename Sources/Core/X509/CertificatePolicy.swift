@@ -12,6 +12,9 @@ package struct CertificatePolicy: Equatable, Sendable {
         case client(address: String?)
         /// A server with the host of its URL; nil for a Unix socket.
         case server(host: String?)
+
+        /// The extended key usage that all certificates of the party's path must permit.
+        var purpose: ObjectID { if case .client = self { .clientAuthentication } else { .serverAuthentication } }
     }
 
     /// The state of the revocation list.
@@ -120,7 +123,8 @@ package struct CertificatePolicy: Equatable, Sendable {
         _ leaf: Certificate, _ others: ArraySlice<Certificate>, of party: Party, _ authorities: TrustedAuthorities,
         _ unixSeconds: Int64
     ) throws(CertificateRejection) -> VerifiedChain {
-        var search = PathSearch(for: party, authorities: authorities, intermediates: others, unixSeconds: unixSeconds)
+        var search = PathSearch(
+            authorities: authorities, intermediates: others, purpose: party.purpose, unixSeconds: unixSeconds)
         let path = try search.path(from: leaf)
         guard allowedCommonNames.isEmpty || allowedCommonNames.contains(leaf.subject.commonName),
             allowedHosts.isEmpty || allowedHosts.contains(where: leaf.extensions.names.includes)

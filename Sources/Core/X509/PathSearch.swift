@@ -24,13 +24,11 @@ struct PathSearch {
     /// The reason why the first certificate with the issuer's name is not the issuer.
     private var hint: String?
 
-    init(
-        for party: CertificatePolicy.Party, authorities: TrustedAuthorities, intermediates: ArraySlice<Certificate>,
-        unixSeconds: Int64
-    ) {
+    init(authorities: TrustedAuthorities, intermediates: ArraySlice<Certificate>, purpose: ObjectID, unixSeconds: Int64)
+    {
         self.authorities = authorities
         self.intermediates = CertificatePool(intermediates)
-        purpose = if case .client = party { .clientAuthentication } else { .serverAuthentication }
+        self.purpose = purpose
         self.unixSeconds = unixSeconds
     }
 
@@ -41,35 +39,10 @@ struct PathSearch {
             try check([leaf])
             return [leaf]
         }
-        guard let path = complete([leaf], last: leaf) else { throw rejection }
-        return path
-    }
-
-    /// Tries the authorities that have the name and the key of an issuer in a verified path. Returns nil if one of them
-    /// completes a valid path, and otherwise the reason.
-    mutating func rejection(ofRenewed links: [VerifiedChain.Link]) -> CertificateRejection? {
-        var path: [Certificate] = []
-        for count in links.indices.dropFirst() where authorities.hasKey(links[count].key) {
-            path += links[path.count..<count].compactMap { try? Certificate(der: $0.encoding) }
-            assertAlways(path.count == count, "verified certificates are well-formed")
-            for index in authorities.pool.possibleIssuers(of: path[count - 1]) {
-                let issuer = authorities.pool.certificates[index]
-                guard issuer.keyFingerprint == links[count].key, issuer.canSignCertificates,
-                    !issuer.isRepeated(in: path)
-                else { continue }
-                // The clock of the machine that has renewed the authority can be ahead.
-                let time = max(unixSeconds, issuer.notBefore)
-                if accept(issuer, isTrusted: true, after: path, at: time), accept(path + [issuer]) { return nil }
-            }
-        }
-        return rejection
-    }
-
-    /// The most specific reason why no path has been found.
-    private var rejection: CertificateRejection {
-        if let pathRejection { return pathRejection }
-        if issuerCount > Self.maxIssuerCount { return .tooManySignatures }
-        return issuerRejection ?? .unknownAuthority(hint: hint)
+        if let path = complete([leaf], last: leaf) { return path }
+        if let pathRejection { throw pathRejection }
+        if issuerCount > Self.maxIssuerCount { throw .tooManySignatures }
+        throw issuerRejection ?? .unknownAuthority(hint: hint)
     }
 
     /// Tries all issuers of the last certificate, trusted ones first. Returns the first valid path, or nil.
@@ -88,7 +61,12 @@ struct PathSearch {
                 hint = hint ?? "\"\(reason)\" while trying to verify candidate authority certificate \"\(name)\""
                 continue
             }
-            guard accept(issuer, isTrusted: isTrusted, after: path, at: unixSeconds) else { continue }
+            do {
+                try check(issuer, isTrusted: isTrusted, intermediateCount: path.count - 1)
+            } catch {
+                issuerRejection = issuerRejection ?? error
+                continue
+            }
             let longer = path + [issuer]
             if isTrusted, accept(longer) { return longer }
             if !isTrusted, let found = complete(longer, last: issuer) { return found }
@@ -112,20 +90,11 @@ struct PathSearch {
         }
     }
 
-    /// Returns true if an issuer can follow a path, and records the reason otherwise. Unlike in RFC 5280, self-issued
-    /// certificates count for the path length.
-    private mutating func accept(
-        _ issuer: Certificate, isTrusted: Bool, after path: [Certificate], at unixSeconds: Int64
-    ) -> Bool {
-        do throws(CertificateRejection) {
-            try issuer.checkUsable(unixSeconds: unixSeconds)
-            guard isTrusted || issuer.extensions.isAuthority == true else { throw .notAnAuthority }
-            guard path.count - 1 <= issuer.extensions.maxPathLength else { throw .pathTooLong }
-            return true
-        } catch {
-            issuerRejection = issuerRejection ?? error
-            return false
-        }
+    /// Checks an issuer. Unlike in RFC 5280, self-issued certificates count for the path length.
+    private func check(_ issuer: Certificate, isTrusted: Bool, intermediateCount: Int) throws(CertificateRejection) {
+        try issuer.checkUsable(unixSeconds: unixSeconds)
+        guard isTrusted || issuer.extensions.isAuthority == true else { throw .notAnAuthority }
+        guard intermediateCount <= issuer.extensions.maxPathLength else { throw .pathTooLong }
     }
 
     /// Returns true if a complete path is valid, and records the reason otherwise.
@@ -185,7 +154,7 @@ package struct TrustedAuthorities: Equatable, Sendable {
     let pool: CertificatePool
     /// The key of each certificate in `pool`; nil if it cannot verify signatures.
     let keys: [ImportedKey?]
-    private let keyFingerprints: Set<Fingerprint>
+    private let bySubjectAndKey: [Fingerprint: [Certificate]]
     /// True for the authorities of the operating system. Their names are not sent to clients.
     let areFromSystem: Bool
     /// The number of damaged PEM blocks in the file, which are ignored as in etcd.
@@ -211,14 +180,14 @@ package struct TrustedAuthorities: Equatable, Sendable {
     private init(_ certificates: [Certificate], areFromSystem: Bool) {
         pool = CertificatePool(certificates)
         keys = pool.certificates.map { ImportedKey($0.publicKey) }
-        keyFingerprints = Set(pool.certificates.map(\.keyFingerprint))
+        bySubjectAndKey = Dictionary(grouping: pool.certificates, by: \.subjectAndKey)
         self.areFromSystem = areFromSystem
     }
 
     package var isEmpty: Bool { pool.certificates.isEmpty }
 
     func hasCertificate(_ certificate: Fingerprint) -> Bool { pool.fingerprints.contains(certificate) }
-    func hasKey(_ key: Fingerprint) -> Bool { keyFingerprints.contains(key) }
+    func certificates(subjectAndKey: Fingerprint) -> [Certificate] { bySubjectAndKey[subjectAndKey] ?? [] }
 
     package static func == (left: TrustedAuthorities, right: TrustedAuthorities) -> Bool {
         left.areFromSystem == right.areFromSystem && left.damagedCount == right.damagedCount

@@ -61,7 +61,7 @@ package final class Connection: @unchecked Sendable {
         return ends.count == 2 ? (ends[0], ends[1]) : nil
     }
 
-    /// Memory in bytes of the other side's certificates, which stay with the connection.
+    /// Memory in bytes of the fingerprints of the other side's certificates, which stay with the connection.
     package var chainByteCount: Int { tls?.chainByteCount ?? 0 }
 
     // MARK: Events

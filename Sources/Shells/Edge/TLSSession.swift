@@ -48,7 +48,7 @@ final class TLSSession {
     private(set) var writeFailure: NetworkError?
     /// Memory in bytes that the steps of the handshake have added.
     private(set) var handshakeByteCount = 0
-    /// Memory in bytes of the other side's verified certificates, which the context keeps until the end.
+    /// Memory in bytes of the other side's `VerifiedChain`, which the context keeps until the end.
     private(set) var chainByteCount = 0
 
     init(_ context: TLSContext, socket: Socket, party: CertificatePolicy.Party) {
