@@ -101,6 +101,43 @@ import Testing
         #expect(drain(&queue) == [0, 100, 0, 100])
     }
 
+    /// Returns the time in which the steps of an honest network complete, beside the endless steps of other networks.
+    private func nanoseconds(
+        for count: Int, of duration: UInt64, beside hostile: UInt64, from networks: some Sequence<UInt64>,
+        _ queue: inout HandshakeQueue<UInt64>
+    ) throws -> UInt64 {
+        for network in networks { queue.append(hostile, from: network, isFirstStep: false) }
+        for _ in 0..<count { queue.append(duration, from: 0, isFirstStep: false) }
+        var (now, remainingCount) = (UInt64(0), count)
+        while remainingCount > 0 {
+            now = max(now, try #require(queue.nextTime))
+            guard let step = queue.next(now: now) else { continue }
+            now += step
+            queue.charge(duration: step, now: now)
+            if step == duration { remainingCount -= 1 }
+        }
+        return now
+    }
+
+    /// A revoked client stays known, and so does a stranger with the address of a client.
+    @Test(arguments: [(100, true), (100, false), (9, false)] as [(UInt64, Bool)])
+    func aKnownNetworkWithCostlyStepsLeavesHalfOfTheTime(milliseconds: UInt64, isOtherKnown: Bool) throws {
+        var queue = HandshakeQueue<UInt64>()
+        queue.markKnown(1)
+        if isOtherKnown { queue.markKnown(0) }
+        let time = try nanoseconds(
+            for: 1000, of: 1_000_000, beside: milliseconds * 1_000_000, from: repeatElement(1, count: 1000), &queue)
+        #expect(time < 2_300_000_000)
+    }
+
+    /// With a long RSA key, every first step is slow.
+    @Test func aKnownNetworkWithSlowStepsOvertakesStrangers() throws {
+        var queue = HandshakeQueue<UInt64>()
+        queue.markKnown(0)
+        let time = try nanoseconds(for: 10, of: 20_000_000, beside: 20_000_001, from: 1...1000, &queue)
+        #expect(time < 1_000_000_000)
+    }
+
     @Test func furtherStepsMostlyPrecedeFirstSteps() {
         var queue = HandshakeQueue<UInt64>()
         for _ in 0..<2 { queue.append(1, from: 0, isFirstStep: true) }

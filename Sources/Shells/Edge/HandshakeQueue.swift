@@ -6,13 +6,15 @@ internal import X509
 /// The order in which an acceptor performs the steps of handshakes. One step with hostile certificates can take 0.3 s.
 ///
 /// Networks take turns within their `Rank`. Each rank receives as much time as the lower ones together. Strangers
-/// therefore delay a known peer by one step, however many addresses they have, and each address can delay new clients
-/// with only one slow step. Times are in nanoseconds on a monotonic clock.
+/// therefore delay a known peer by about one step, however many addresses they have, and each address can delay other
+/// clients with only one slow step. Times are in nanoseconds on a monotonic clock.
 struct HandshakeQueue<Element> {
     private enum Rank: Int, CaseIterable {
         /// A verified certificate has come from the network.
         case known
         case new
+        /// The network is known, but a step has been slow. Its certificate may have been revoked meanwhile.
+        case knownButSlow
         /// A step of the network has been slow.
         case slow
     }
@@ -31,8 +33,8 @@ struct HandshakeQueue<Element> {
         private var first = RoundRobinQueue<Step>()
         private var further = RoundRobinQueue<Step>()
         var pauseEnd: UInt64 = 0
-        /// Time that the rank may use before the next step of a lower one.
-        var credit: UInt64 = 0
+        /// Time that the rank may use before the next step of a lower one; negative if it has used more.
+        var credit = 0
         /// Number of further steps since the latest first step.
         private var furtherCount = 0
 
@@ -86,7 +88,8 @@ struct HandshakeQueue<Element> {
     }
 
     private func rank(of network: UInt64) -> Rank {
-        knownNetworks.contains(network) ? .known : slowNetworks.contains(network) ? .slow : .new
+        let isSlow = slowNetworks.contains(network)
+        return knownNetworks.contains(network) ? (isSlow ? .knownButSlow : .known) : (isSlow ? .slow : .new)
     }
 
     mutating func append(_ element: Element, from network: UInt64, isFirstStep: Bool) {
@@ -101,8 +104,8 @@ struct HandshakeQueue<Element> {
     mutating func next(now: UInt64) -> Element? {
         while let rank = nextRank(now: now), let step = ranks[rank.rawValue].next() {
             // A network can have queued many steps before its first slow one.
-            if rank == .new, self.rank(of: step.network) == .slow {
-                ranks[Rank.slow.rawValue].append(step)
+            if case let current = self.rank(of: step.network).rawValue, current > rank.rawValue {
+                ranks[current].append(step)
                 continue
             }
             latest = (rank, step.network)
@@ -127,8 +130,11 @@ struct HandshakeQueue<Element> {
     mutating func charge(duration: UInt64, now: UInt64, hasBacklog: Bool = false) {
         let pauseEnd = now + duration - (hasBacklog ? 0 : min(duration, Self.ordinaryNanoseconds))
         let own = latest.rank.rawValue
-        ranks[own].credit -= min(ranks[own].credit, duration)
-        for higher in 0..<own { ranks[higher].credit = max(1, duration) }
+        // Without a debt, each short step of a lower rank would permit a long one. A slow step has other consequences.
+        if ranks[own].credit > 0 {
+            ranks[own].credit = max(ranks[own].credit - Int(duration), -Int(Self.ordinaryNanoseconds))
+        }
+        for higher in 0..<own { ranks[higher].credit = min(0, ranks[higher].credit) + max(1, Int(duration)) }
         // The lower ranks must not fill the pause.
         for index in own..<ranks.count { ranks[index].pauseEnd = max(ranks[index].pauseEnd, pauseEnd) }
         if duration > Self.ordinaryNanoseconds { Self.insert(latest.network, into: &slowNetworks) }
