@@ -116,6 +116,19 @@ import Testing
         #expect(connection.isClosed())
     }
 
+    /// Parsed JSON can need 33 times the memory of its text.
+    @Test(arguments: [60_000, 70_000]) func responsesAreLimited(byteCount: Int) throws {
+        send(1)
+        let connection = try #require(listener.accept())
+        #expect(connection.message() != nil)
+        respond(connection, #"{"etcdserver":"3.6.0"}"# + String(repeating: " ", count: byteCount))
+        #expect(client.wait(seconds: 10) { client.count { if case .responded = $0 { true } else { false } } == 1 })
+        #expect(
+            client.count { if case .responded(1, .success) = $0 { true } else { false } }
+                == (byteCount < 65_536 ? 1 : 0))
+        client.stop()
+    }
+
     @Test func unusableConnectionsAreNotReused() throws {
         send(1)
         let first = try #require(listener.accept())

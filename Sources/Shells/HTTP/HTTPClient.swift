@@ -13,8 +13,8 @@ package struct HTTPClientRequest: Sendable {
     /// Request body; nil for a request without a body.
     package var body: Bytes?
     package var timeoutMilliseconds: Int64
-    /// Maximum length of the response body, in bytes.
-    package var maxResponseByteCount = 16 << 20
+    /// Maximum length of the response body, in bytes. Parsed JSON can need 33 times as much memory.
+    package var maxResponseByteCount = 64 << 10
     /// Whether the request may be sent twice. Only then may it use an idle connection: if the server is closing it, it
     /// is unknown whether the request was processed.
     package var isRepeatable = true

@@ -9,6 +9,9 @@ internal import Replica
 
 /// Sends the core's requests to another member, at each of its URLs until one responds.
 enum PeerRequests {
+    /// Maximum length in bytes of a list of members. An ordinary member needs 200.
+    static let maxMemberListByteCount = 4 << 20
+
     static func send(_ request: PeerRequest, _ hub: PeerHub) {
         guard let identity = hub.identity else { return }
         let message = request.kind.httpRequest(clusterID: identity.clusterID)
@@ -18,6 +21,7 @@ enum PeerRequests {
         httpRequest.fields = message.fields
         if message.method == "POST" || !message.body.isEmpty { httpRequest.body = message.body }
         httpRequest.isRepeatable = request.kind.isRepeatable
+        if case .promote = request.kind { httpRequest.maxResponseByteCount = maxMemberListByteCount }
         // The response can contain all keys of a lease.
         if case .leaseTimeToLive(let message) = request.kind, message.keys {
             httpRequest.maxResponseByteCount = 1 << 30
@@ -70,7 +74,8 @@ package enum ClusterQuery {
         _ path: String, from url: String, timeoutNanoseconds: UInt64, settings: PeerTransportSettings
     ) -> Result<HTTPResponse, Failure> {
         guard let endpoint = HTTPEndpoint(Bytes(text: url)) else { return .failure(Failure(reason: "invalid URL")) }
-        let request = HTTPClientRequest(path: path, timeoutMilliseconds: Int64(timeoutNanoseconds / 1_000_000))
+        var request = HTTPClientRequest(path: path, timeoutMilliseconds: Int64(timeoutNanoseconds / 1_000_000))
+        request.maxResponseByteCount = PeerRequests.maxMemberListByteCount
         return Result { try send(request, to: endpoint, settings) }
             .map { HTTPResponse($0.status, fields: $0.fields, body: $0.body) }
             .mapError { Failure(reason: HTTPClient.describe($0)) }

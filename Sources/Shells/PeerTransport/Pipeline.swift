@@ -50,7 +50,6 @@ final class Pipeline {
         request.method = "POST"
         request.fields = [.protobuf] + identity.fields()
         request.body = body
-        request.maxResponseByteCount = 64 * 1024
         // A proposal that arrives twice would be applied twice, possibly with other changes in between.
         request.isRepeatable = message.type != .prop
         hub.client.send(request, to: endpoint).assumeIsolated().whenComplete { [self] result in
