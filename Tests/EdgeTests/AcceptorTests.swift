@@ -13,7 +13,7 @@ import X509
     /// A client can send records without data at full speed instead of its first request.
     @Test func networksTakeTurnsUntilTheirFirstRequest() throws {
         let (port, tls) = (try TestPort(tls: TestTLS(.server)), try TestTLS(.client, authorities: TestIdentity.a))
-        let sources = Array(repeating: "127.0.0.2", count: 8) + ["127.0.0.3"]
+        let sources = Array(repeating: "127.0.0.2", count: 48) + ["127.0.0.3"]
         let clients = try sources.map { try port.connect(tls, from: $0) }
         // This completes the earlier handshakes.
         try port.accept(port.connect(tls, from: sources[0]))
@@ -23,10 +23,17 @@ import X509
             _ = try? resumed.take()
         }
         _ = try blocked.take()
-        for client in clients { client.write(TestPort.request) }
+        for client in clients {
+            let ssl = client.connection.tls?.ssl
+            for _ in 0..<16 {
+                #expect(SSL_key_update(ssl, SSL_KEY_UPDATE_NOT_REQUESTED) == 1 && SSL_do_handshake(ssl) == 1)
+            }
+            client.write(TestPort.request)
+        }
         resumed.put(true)
         let hosts = try clients.map { _ in try port.sink.taken.take().connection.origin.host }
-        #expect(hosts.prefix(2).contains(sources.last))
+        // Networks share time, so the position depends on the cost of the earlier steps.
+        #expect(hosts.prefix(12).contains(sources.last))
     }
 
     @Test func invalidInputClosesOnlyItsConnection() throws {

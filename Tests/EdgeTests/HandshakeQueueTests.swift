@@ -55,7 +55,7 @@ import Testing
         queue.markKnown(0)
         for element in 0..<UInt64(12) { queue.append(element, from: element % 4, isFirstStep: element < 8) }
         queue.removeAll { $0 % 2 == 0 || $0 == 1 }
-        #expect(drain(&queue) == [9, 11, 5, 3, 7])
+        #expect(drain(&queue) == [9, 11, 3, 5, 7])
     }
 
     @Test func knownNetworksShareHalfOfTheTime() {
@@ -81,7 +81,8 @@ import Testing
             }
         }
         for number in 0..<UInt64(300) { queue.append(slow, from: number % 30, isFirstStep: false) }
-        for _ in 0...30 { #expect(try step() == slow) }
+        // The first step of each network alternates with the steps of those that are already slow.
+        for _ in 0...60 { #expect(try step() == slow) }
         for isFirstStep in [true, false] {
             queue.append(1, from: 99, isFirstStep: isFirstStep)
             #expect(try step() == 1 && step() == slow)
@@ -128,6 +129,28 @@ import Testing
         let time = try nanoseconds(
             for: 1000, of: 1_000_000, beside: milliseconds * 1_000_000, from: repeatElement(1, count: 1000), &queue)
         #expect(time < 2_300_000_000)
+    }
+
+    /// Each hostile network keeps two connections, whose steps are not slow.
+    @Test func aBurstOvertakesNetworksWithCostlySteps() throws {
+        var queue = HandshakeQueue<(network: UInt64, isFirst: Bool)>()
+        for network in (0..<32).map({ 1 + UInt64($0) % 16 }) + repeatElement(0, count: 200) {
+            queue.append((network, true), from: network, isFirstStep: true)
+        }
+        var (now, remainingCount) = (UInt64(0), 200)
+        while remainingCount > 0 {
+            let step = queue.next(now: now)
+            let (network, isFirst) = try #require(step)
+            let duration: UInt64 = isFirst || network == 0 ? 500_000 : 7_000_000
+            now += duration
+            queue.charge(duration: duration, now: now)
+            if isFirst || network != 0 {
+                queue.append((network, !isFirst), from: network, isFirstStep: !isFirst)
+            } else {
+                remainingCount -= 1
+            }
+        }
+        #expect(now < 3_000_000_000)
     }
 
     /// With a long RSA key, every first step is slow.

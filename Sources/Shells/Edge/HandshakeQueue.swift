@@ -5,9 +5,9 @@ internal import X509
 
 /// The order in which an acceptor performs the steps of handshakes. One step with hostile certificates can take 0.3 s.
 ///
-/// Networks take turns within their `Rank`. Each rank receives as much time as the lower ones together. Strangers
-/// therefore delay a known peer by about one step, however many addresses they have, and each address can delay other
-/// clients with only one slow step. Times are in nanoseconds on a monotonic clock.
+/// Networks share the time of their `Rank` as in `FairTimeQueue`. Each rank receives as much time as the lower ones
+/// together. Strangers therefore delay a known peer by about one step, however many addresses they have, and each
+/// address can delay other clients with only one slow step. Times are in nanoseconds on a monotonic clock.
 struct HandshakeQueue<Element> {
     private enum Rank: Int, CaseIterable {
         /// A verified certificate has come from the network.
@@ -25,13 +25,13 @@ struct HandshakeQueue<Element> {
         let isFirst: Bool
     }
 
-    /// The steps of a rank.
+    /// The steps of a rank. Copies share them.
     private struct Steps {
         /// Number of further steps for each first step. An ordinary handshake needs one or two.
         private static var furtherCountPerFirst: Int { 4 }
 
-        private var first = RoundRobinQueue<Step>()
-        private var further = RoundRobinQueue<Step>()
+        private let first = FairTimeQueue<Step>()
+        private let further = FairTimeQueue<Step>()
         var pauseEnd: UInt64 = 0
         /// Time that the rank may use before the next step of a lower one; negative if it has used more.
         var credit = 0
@@ -41,7 +41,7 @@ struct HandshakeQueue<Element> {
         /// The earliest time of the next step; `max` if there is none.
         var nextTime: UInt64 { first.isEmpty && further.isEmpty ? .max : pauseEnd }
 
-        mutating func append(_ step: Step) {
+        func append(_ step: Step) {
             if step.isFirst { first.append(step, from: step.network) } else { further.append(step, from: step.network) }
         }
 
@@ -56,7 +56,10 @@ struct HandshakeQueue<Element> {
             return first.next()
         }
 
-        mutating func removeAll(where isRemoved: (Element) -> Bool) {
+        /// Adds to the time of the latest step.
+        func charge(duration: UInt64) { (furtherCount == 0 ? first : further).charge(nanoseconds: duration) }
+
+        func removeAll(where isRemoved: (Element) -> Bool) {
             first.removeAll { isRemoved($0.element) }
             further.removeAll { isRemoved($0.element) }
         }
@@ -97,7 +100,7 @@ struct HandshakeQueue<Element> {
     }
 
     mutating func removeAll(where isRemoved: (Element) -> Bool) {
-        for index in ranks.indices { ranks[index].removeAll(where: isRemoved) }
+        for steps in ranks { steps.removeAll(where: isRemoved) }
     }
 
     /// Removes the next step; nil if none is due. `charge` must follow the step.
@@ -130,6 +133,7 @@ struct HandshakeQueue<Element> {
     mutating func charge(duration: UInt64, now: UInt64, hasBacklog: Bool = false) {
         let pauseEnd = now + duration - (hasBacklog ? 0 : min(duration, Self.ordinaryNanoseconds))
         let own = latest.rank.rawValue
+        ranks[own].charge(duration: duration)
         // Without a debt, each short step of a lower rank would permit a long one. A slow step has other consequences.
         if ranks[own].credit > 0 {
             ranks[own].credit = max(ranks[own].credit - Int(duration), -Int(Self.ordinaryNanoseconds))

@@ -19,12 +19,6 @@ package struct RoundRobinQueue<Element> {
         count += 1
     }
 
-    package mutating func removeAll(where isRemoved: (Element) -> Bool) {
-        queues = queues.mapValues { $0.filter { !isRemoved($0) } }.filter { !$0.value.isEmpty }
-        networks.removeAll { queues[$0] == nil }
-        count = queues.values.reduce(0) { $0 + $1.count }
-    }
-
     /// Removes the next element; nil if there is none.
     @inlinable package mutating func next() -> Element? {
         guard let network = networks.popFirst(), let next = queues[network]?.popFirst() else { return nil }
