@@ -55,7 +55,7 @@ import Testing
         queue.markKnown(0)
         for element in 0..<UInt64(12) { queue.append(element, from: element % 4, isFirstStep: element < 8) }
         queue.removeAll { $0 % 2 == 0 || $0 == 1 }
-        #expect(drain(&queue) == [9, 11, 3, 5, 7])
+        #expect(drain(&queue) == [9, 11, 5, 3, 7])
     }
 
     @Test func knownNetworksShareHalfOfTheTime() {
@@ -81,8 +81,7 @@ import Testing
             }
         }
         for number in 0..<UInt64(300) { queue.append(slow, from: number % 30, isFirstStep: false) }
-        // The first step of each network alternates with the steps of those that are already slow.
-        for _ in 0...60 { #expect(try step() == slow) }
+        for _ in 0...30 { #expect(try step() == slow) }
         for isFirstStep in [true, false] {
             queue.append(1, from: 99, isFirstStep: isFirstStep)
             #expect(try step() == 1 && step() == slow)
@@ -131,26 +130,74 @@ import Testing
         #expect(time < 2_300_000_000)
     }
 
-    /// Each hostile network keeps two connections, whose steps are not slow.
-    @Test func aBurstOvertakesNetworksWithCostlySteps() throws {
-        var queue = HandshakeQueue<(network: UInt64, isFirst: Bool)>()
-        for network in (0..<32).map({ 1 + UInt64($0) % 16 }) + repeatElement(0, count: 200) {
-            queue.append((network, true), from: network, isFirstStep: true)
+    /// Hostile networks, each of which replaces its finished handshakes.
+    struct Flood {
+        var networkCount = 1
+        var connectionCount = 100
+        /// The durations of each handshake's steps in microseconds.
+        let steps: [UInt64]
+    }
+
+    /// The network with the burst receives its share of the time, except for the pauses after slow steps.
+    @Test(
+        arguments: [
+            Flood(steps: [500, 7000]), Flood(steps: [50, 9000, 9000]), Flood(steps: [9000, 50]),
+            Flood(steps: [50] + repeatElement(300, count: 1000)), Flood(connectionCount: 4000, steps: [50, 9000]),
+            Flood(networkCount: 16, connectionCount: 2, steps: [500, 7000]),
+            Flood(connectionCount: 2, steps: [500, 100_000]),
+        ], [[500, 500], [5000, 500], [11_000, 500]] as [[UInt64]])
+    func aBurstReceivesItsShareOfTheTime(flood: Flood, honest: [UInt64]) throws {
+        var queue = HandshakeQueue<(network: UInt64, index: Int)>()
+        let hostile = (1...UInt64(flood.networkCount)).flatMap { repeatElement($0, count: flood.connectionCount) }
+        for network in hostile + repeatElement(0, count: 200) {
+            queue.append((network, 0), from: network, isFirstStep: true)
         }
-        var (now, remainingCount) = (UInt64(0), 200)
+        var (now, remainingCount, used) = (UInt64(0), 200, (honest: UInt64(0), hostile: UInt64(0)))
         while remainingCount > 0 {
-            let step = queue.next(now: now)
-            let (network, isFirst) = try #require(step)
-            let duration: UInt64 = isFirst || network == 0 ? 500_000 : 7_000_000
-            now += duration
-            queue.charge(duration: duration, now: now)
-            if isFirst || network != 0 {
-                queue.append((network, !isFirst), from: network, isFirstStep: !isFirst)
-            } else {
+            now = max(now, try #require(queue.nextTime))
+            guard let (network, index) = queue.next(now: now) else { continue }
+            let steps = network == 0 ? honest : flood.steps
+            now += steps[index] * 1000
+            queue.charge(duration: steps[index] * 1000, now: now)
+            if network == 0 { used.honest += steps[index] } else { used.hostile += steps[index] }
+            let following = (index + 1) % steps.count
+            if network == 0, following == 0 {
                 remainingCount -= 1
+            } else {
+                queue.append((network, following), from: network, isFirstStep: following == 0)
             }
         }
-        #expect(now < 3_000_000_000)
+        #expect(used.hostile <= UInt64(flood.networkCount) * (used.honest + 150_000))
+    }
+
+    /// Otherwise the budget would evict handshakes in progress.
+    @Test func aBurstOfManyNetworksHasFewHandshakesInProgress() throws {
+        var queue = HandshakeQueue<(network: UInt64, index: Int)>()
+        for network in 0..<UInt64(5000) { queue.append((network, 0), from: network, isFirstStep: true) }
+        var (startedCount, maxCount) = (0, 0)
+        while let (network, index) = queue.next(now: 0) {
+            queue.charge(duration: [5_000_000, 8_000_000, 100_000][index], now: 0)
+            startedCount += 1 - index
+            maxCount = max(maxCount, startedCount)
+            if index < 2 { queue.append((network, index + 1), from: network, isFirstStep: false) }
+        }
+        #expect(startedCount == 0 && maxCount == 1)
+    }
+
+    @Test func aFloodOfNewNetworksExcludesNoOtherAndIsForgotten() throws {
+        var steps = HandshakeSteps<Void>()
+        var (nextNetwork, honestCount) = (UInt64(1), 0)
+        func append(_ network: UInt64) { steps.append(.init(element: (), network: network, isFirst: true)) }
+        for network in 0..<UInt64(10) { append(network << 32) }
+        for _ in 0..<10_000 {
+            let step = steps.next()
+            let network = try #require(step).network
+            steps.charge(duration: 1_000_000, to: network)
+            let isHonest = network == 0
+            append(isHonest ? 0 : nextNetwork)
+            if isHonest { honestCount += 1 } else { nextNetwork += 1 }
+        }
+        #expect(honestCount >= 500 && steps.times.count < 200)
     }
 
     /// With a long RSA key, every first step is slow.

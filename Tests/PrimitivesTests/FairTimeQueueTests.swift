@@ -1,7 +1,6 @@
 import Environment
+import Primitives
 import Testing
-
-@testable import Primitives
 
 @Suite struct FairTimeQueueTests {
     /// A network whose connections queue again after each turn.
@@ -69,13 +68,5 @@ import Testing
                 try #require(queue.isEmpty && waiting.values.allSatisfy(\.isEmpty))
             }
         }
-    }
-
-    @Test func aRemovalKeepsTheOrderAndFreesTheNetworks() {
-        let queue = FairTimeQueue<UInt64>()
-        for element in 0..<UInt64(12) { queue.append(element, from: element % 4) }
-        queue.removeAll { $0 % 2 == 0 || $0 == 5 }
-        #expect(queue.count == 5 && queue.lines.count == 2)
-        #expect(Array(sequence(state: queue) { $0.next() }) == [1, 3, 7, 9, 11])
     }
 }

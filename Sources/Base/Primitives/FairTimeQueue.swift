@@ -75,15 +75,6 @@ package final class FairTimeQueue<Element> {
         while next() != nil {}
     }
 
-    /// Removes elements, and keeps the order of the others. It visits all of them.
-    package func removeAll(where isRemoved: (Element) -> Bool) {
-        for line in round { line.entries.removeAll { isRemoved($0.element) } }
-        round.removeAll { $0.entries.isEmpty && $0.debt <= 0 }
-        lines = Dictionary(uniqueKeysWithValues: round.map { ($0.network, $0) })
-        arrivals = Deque(round.flatMap { line in line.entries.map { (line, $0.number) } }.sorted { $0.1 < $1.1 })
-        count = arrivals.count
-    }
-
     @inlinable func addLine(for network: UInt64) -> Line {
         let line = spare.take() ?? Line()
         line.network = network

@@ -1,13 +1,12 @@
-internal import DequeModule
 internal import Primitives
 internal import Synchronization
 internal import X509
 
 /// The order in which an acceptor performs the steps of handshakes. One step with hostile certificates can take 0.3 s.
 ///
-/// Networks share the time of their `Rank` as in `FairTimeQueue`. Each rank receives as much time as the lower ones
-/// together. Strangers therefore delay a known peer by about one step, however many addresses they have, and each
-/// address can delay other clients with only one slow step. Times are in nanoseconds on a monotonic clock.
+/// Networks share the time of their `Rank` equally. Each rank receives as much time as the lower ones together.
+/// Strangers therefore delay a known peer by about one step, however many addresses they have, and each address can
+/// delay other clients with only one slow step. Times are in nanoseconds on a monotonic clock.
 struct HandshakeQueue<Element> {
     private enum Rank: Int, CaseIterable {
         /// A verified certificate has come from the network.
@@ -19,50 +18,15 @@ struct HandshakeQueue<Element> {
         case slow
     }
 
-    private struct Step {
-        let element: Element
-        let network: UInt64
-        let isFirst: Bool
-    }
-
-    /// The steps of a rank. Copies share them.
+    /// The steps of a rank.
     private struct Steps {
-        /// Number of further steps for each first step. An ordinary handshake needs one or two.
-        private static var furtherCountPerFirst: Int { 4 }
-
-        private let first = FairTimeQueue<Step>()
-        private let further = FairTimeQueue<Step>()
+        var waiting = HandshakeSteps<Element>()
         var pauseEnd: UInt64 = 0
         /// Time that the rank may use before the next step of a lower one; negative if it has used more.
         var credit = 0
-        /// Number of further steps since the latest first step.
-        private var furtherCount = 0
 
         /// The earliest time of the next step; `max` if there is none.
-        var nextTime: UInt64 { first.isEmpty && further.isEmpty ? .max : pauseEnd }
-
-        func append(_ step: Step) {
-            if step.isFirst { first.append(step, from: step.network) } else { further.append(step, from: step.network) }
-        }
-
-        /// Handshakes in progress mostly precede new handshakes, which could otherwise evict them. Neither kind can
-        /// exclude the other.
-        mutating func next() -> Step? {
-            if furtherCount < Self.furtherCountPerFirst || first.isEmpty, let step = further.next() {
-                furtherCount += 1
-                return step
-            }
-            furtherCount = 0
-            return first.next()
-        }
-
-        /// Adds to the time of the latest step.
-        func charge(duration: UInt64) { (furtherCount == 0 ? first : further).charge(nanoseconds: duration) }
-
-        func removeAll(where isRemoved: (Element) -> Bool) {
-            first.removeAll { isRemoved($0.element) }
-            further.removeAll { isRemoved($0.element) }
-        }
+        var nextTime: UInt64 { waiting.isEmpty ? .max : pauseEnd }
     }
 
     /// Maximum number of known networks, and of slow ones. A further one replaces an arbitrary one.
@@ -96,19 +60,20 @@ struct HandshakeQueue<Element> {
     }
 
     mutating func append(_ element: Element, from network: UInt64, isFirstStep: Bool) {
-        ranks[rank(of: network).rawValue].append(Step(element: element, network: network, isFirst: isFirstStep))
+        ranks[rank(of: network).rawValue].waiting.append(
+            .init(element: element, network: network, isFirst: isFirstStep))
     }
 
     mutating func removeAll(where isRemoved: (Element) -> Bool) {
-        for steps in ranks { steps.removeAll(where: isRemoved) }
+        for index in ranks.indices { ranks[index].waiting.removeAll(where: isRemoved) }
     }
 
     /// Removes the next step; nil if none is due. `charge` must follow the step.
     mutating func next(now: UInt64) -> Element? {
-        while let rank = nextRank(now: now), let step = ranks[rank.rawValue].next() {
+        while let rank = nextRank(now: now), let step = ranks[rank.rawValue].waiting.next() {
             // A network can have queued many steps before its first slow one.
             if case let current = self.rank(of: step.network).rawValue, current > rank.rawValue {
-                ranks[current].append(step)
+                ranks[current].waiting.append(step)
                 continue
             }
             latest = (rank, step.network)
@@ -133,7 +98,7 @@ struct HandshakeQueue<Element> {
     mutating func charge(duration: UInt64, now: UInt64, hasBacklog: Bool = false) {
         let pauseEnd = now + duration - (hasBacklog ? 0 : min(duration, Self.ordinaryNanoseconds))
         let own = latest.rank.rawValue
-        ranks[own].charge(duration: duration)
+        ranks[own].waiting.charge(duration: duration, to: latest.network)
         // Without a debt, each short step of a lower rank would permit a long one. A slow step has other consequences.
         if ranks[own].credit > 0 {
             ranks[own].credit = max(ranks[own].credit - Int(duration), -Int(Self.ordinaryNanoseconds))
