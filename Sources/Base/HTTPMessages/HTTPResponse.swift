@@ -21,6 +21,13 @@ package struct HTTPResponse: Hashable, Sendable {
         self.body = body
     }
 
+    /// Returns the first KiB of an error's body, without the line feed that Go adds. The conversion of a peer's long
+    /// body would take seconds.
+    package static func errorText(in body: Bytes) -> String {
+        let start = body.prefix(1024)
+        return Bytes(start.last == UInt8(ascii: "\n") ? start.dropLast() : start).text
+    }
+
     private static func reason(of status: Int) -> String {
         switch status {
         case 200: "OK"

@@ -33,8 +33,8 @@ package struct HTTPClientResponse: Sendable {
     /// Time from the last byte of the request to the first byte of the response.
     package let roundTripNanoseconds: Int64
 
-    /// The body without the line feed that Go adds to error texts.
-    package var text: String { body.last == UInt8(ascii: "\n") ? Bytes(body.dropLast()).text : body.text }
+    /// The beginning of the body, as the text of an error.
+    package var text: String { HTTPResponse.errorText(in: body) }
 }
 
 /// An HTTP/1.1 client. Like Go's client, it keeps connections open for later requests. Used only on one event loop.

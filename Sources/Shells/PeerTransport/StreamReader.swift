@@ -246,7 +246,7 @@ final class StreamReaderHandler: ChannelInboundHandler, ChannelOutboundHandler {
 
     /// Handles the rejection of a stream (etcd v3.6 `server/etcdserver/api/rafthttp/stream.go`, `streamReader.dial`).
     private func handleRejection(_ head: HTTPResponseHead, _ body: Bytes, _ context: ChannelHandlerContext) {
-        let text = body.last == UInt8(ascii: "\n") ? Bytes(body.dropLast()).text : body.text
+        let text = HTTPResponse.errorText(in: body)
         switch head.status.code {
         case 410: end(.removed, context)
         case 404:

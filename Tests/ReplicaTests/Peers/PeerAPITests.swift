@@ -166,6 +166,13 @@ import Testing
         #expect(throws: PeerRequestError.unreachable("invalid response")) { try response(toRenewalOf: 4) }
     }
 
+    @Test func onlyTheBeginningOfAnErrorIsKept() {
+        let body = Bytes(repeating: UInt8(ascii: "x"), count: 100_000)
+        #expect(throws: PeerRequestError.rejected(status: 500, text: String(repeating: "x", count: 1024))) {
+            try PeerRequest.Kind.renewLease(LeaseID(1)).result(status: 500, body: body).get()
+        }
+    }
+
     @Test func onlyALeaderKnowsLeases() {
         #expect(renew(.failure(.notPrimary)) == "400 not a primary lessor\n")
         #expect(timeToLive(.failure(.notPrimary)) == "500 not a primary lessor\n")
