@@ -200,6 +200,17 @@ import Testing
         #expect(honestCount >= 500 && steps.times.count < 200)
     }
 
+    @Test func aBurstOvertakesStrangersOnceItsNetworkIsKnown() {
+        var queue = HandshakeQueue<UInt64>()
+        for number in 0..<UInt64(1700) { queue.append(number % 17, from: number % 17, isFirstStep: true) }
+        queue.markKnown(0)
+        let networks = (0..<220).map { _ in
+            defer { queue.charge(duration: 1000, now: 0) }
+            return queue.next(now: 0)
+        }
+        #expect(networks.count { $0 == 0 } == 100)
+    }
+
     /// With a long RSA key, every first step is slow.
     @Test func aKnownNetworkWithSlowStepsOvertakesStrangers() throws {
         var queue = HandshakeQueue<UInt64>()

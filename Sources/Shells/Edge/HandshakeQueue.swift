@@ -71,8 +71,9 @@ struct HandshakeQueue<Element> {
     /// Removes the next step; nil if none is due. `charge` must follow the step.
     mutating func next(now: UInt64) -> Element? {
         while let rank = nextRank(now: now), let step = ranks[rank.rawValue].waiting.next() {
-            // A network can have queued many steps before its first slow one.
-            if case let current = self.rank(of: step.network).rawValue, current > rank.rawValue {
+            // A network can have queued many steps before its first slow one, or before its first proof. Moving a step
+            // costs it no time, so all of them move in one turn.
+            if case let current = self.rank(of: step.network).rawValue, current != rank.rawValue {
                 ranks[current].waiting.append(step)
                 continue
             }
