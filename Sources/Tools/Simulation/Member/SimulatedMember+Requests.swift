@@ -5,6 +5,7 @@ internal import HTTPMessages
 internal import MVCC
 internal import Node
 internal import Primitives
+internal import Raft
 internal import Replica
 
 /// The requests of clients, operators and other members.
@@ -20,12 +21,29 @@ extension SimulatedMember {
         as sender: CallSender = .administrator
     ) -> UInt64? {
         // A read index also takes a request ID, so a new ID alone shows no proposal.
-        let pendingCount = node.proposals.pendingCount
+        let (pendingCount, lastIndex) = (node.proposals.pendingCount, node.state.raft.log.lastIndex)
         transport.start(method, number, request.encoded(), as: sender)
         while deliverCalls() {}
-        let requestID = node.proposals.pendingCount > pendingCount ? node.proposals.lastRequestID : nil
+        var requestID = node.proposals.pendingCount > pendingCount ? node.proposals.lastRequestID : nil
+        // A read can complete the second check of an earlier transaction, whose proposal is not that of this call.
+        if [.range, .txn].contains(method), hasTransaction(after: lastIndex, otherThan: request as? TxnRequest) {
+            noteOwnProposals(after: lastIndex)
+            requestID = nil
+        }
         takeEffects()
         return requestID
+    }
+
+    private func hasTransaction(after index: LogIndex, otherThan own: TxnRequest?) -> Bool {
+        let log = node.state.raft.log
+        guard node.state.raft.role == .leader, index >= log.compactedIndex, index < log.lastIndex else { return false }
+        return log.entries(after: index, through: log.lastIndex).contains { entry in
+            if case .txn(let txn) = (try? InternalRaftRequest(decoding: entry.data ?? []))?.operation {
+                txn != own
+            } else {
+                false
+            }
+        }
     }
 
     /// Opens a stream without sending a message.

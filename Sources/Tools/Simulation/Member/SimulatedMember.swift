@@ -313,7 +313,7 @@ final class SimulatedMember {
 
     /// Records the lease revocations and transactions that the member proposed outside of a call. Only a leader does
     /// this.
-    private func noteOwnProposals(after index: LogIndex) {
+    func noteOwnProposals(after index: LogIndex) {
         guard node.state.raft.role == .leader else { return }
         guard index >= node.state.raft.log.compactedIndex, index < node.state.raft.log.lastIndex else { return }
         let log = node.state.raft.log
