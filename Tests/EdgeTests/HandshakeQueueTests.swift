@@ -219,6 +219,17 @@ import Testing
         #expect(time < 1_000_000_000)
     }
 
+    /// The handshake that loads changed files is slow. Each stranger then has one slow step, and a pause follows it.
+    @Test func aKnownNetworkWithOneSlowStepSharesTheTimeWithFreshStrangers() throws {
+        var queue = HandshakeQueue<UInt64>()
+        queue.markKnown(0)
+        queue.append(0, from: 0, isFirstStep: true)
+        _ = queue.next(now: 0)
+        queue.charge(duration: 11_000_000, now: 0)
+        let time = try nanoseconds(for: 1000, of: 1_000_000, beside: 100_000_000, from: 1...1000, &queue)
+        #expect(time < 3_300_000_000)
+    }
+
     @Test func furtherStepsMostlyPrecedeFirstSteps() {
         var queue = HandshakeQueue<UInt64>()
         for _ in 0..<2 { queue.append(1, from: 0, isFirstStep: true) }

@@ -36,6 +36,9 @@ struct HandshakeQueue<Element> {
     /// acceptor can accept and read the connections that have arrived meanwhile.
     static var ordinaryNanoseconds: UInt64 { 10_000_000 }
 
+    /// The longest step that a client can cause. A longer one has read changed files, which its rank need not repay.
+    private static var maxDebtNanoseconds: Int { 300_000_000 }
+
     private var knownNetworks: Set<UInt64> = []
     private var slowNetworks: Set<UInt64> = []
     /// The steps by the raw value of their rank.
@@ -100,9 +103,9 @@ struct HandshakeQueue<Element> {
         let pauseEnd = now + duration - (hasBacklog ? 0 : min(duration, Self.ordinaryNanoseconds))
         let own = latest.rank.rawValue
         ranks[own].waiting.charge(duration: duration, to: latest.network)
-        // Without a debt, each short step of a lower rank would permit a long one. A slow step has other consequences.
+        // Without a debt, each short step of a lower rank would permit a long one.
         if ranks[own].credit > 0 {
-            ranks[own].credit = max(ranks[own].credit - Int(duration), -Int(Self.ordinaryNanoseconds))
+            ranks[own].credit = max(ranks[own].credit - Int(duration), -Self.maxDebtNanoseconds)
         }
         for higher in 0..<own { ranks[higher].credit = min(0, ranks[higher].credit) + max(1, Int(duration)) }
         // The lower ranks must not fill the pause.
