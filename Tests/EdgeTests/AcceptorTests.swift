@@ -1,4 +1,5 @@
 import COpenSSL
+import Glibc
 import HTTP2Filter
 import Primitives
 import RawSockets
@@ -34,6 +35,25 @@ import X509
         let hosts = try clients.map { _ in try port.sink.taken.take().connection.origin.host }
         // Networks share time, so the position depends on the cost of the earlier steps.
         #expect(hosts.prefix(12).contains(sources.last))
+    }
+
+    /// Each step of a handshake is followed by a pause while a listener has a backlog.
+    @Test(arguments: [0, 1]) func aFullBatchAloneIsNoBacklog(furtherCount: Int) throws {
+        let (poller, budget) = (try Poller(), try DescriptorBudget(.clients))
+        let address = ListenAddress(host: "127.0.0.1", port: 0)
+        let descriptor = try address.openListener(sharesPort: false)
+        let loop = AcceptorLoop(settings: AcceptorSettings(), budget: budget, poller: poller)
+        defer {
+            loop.stop()
+            poller.close()
+            close(descriptor)
+        }
+        let target = try endpoint("http://127.0.0.1:\(SocketName(of: descriptor, isRemote: false).port)")
+        let clients = try (0..<budget.batchCount + furtherCount).map { _ in try Dialer.connect(to: target, .patient()) }
+        loop.start([Acceptor.Listener(descriptor: descriptor, address: address, services: PortServices())])
+        poller.poll(timeoutNanoseconds: 0)
+        #expect(loop.backlogs.count == furtherCount)
+        withExtendedLifetime(clients) {}
     }
 
     @Test func invalidInputClosesOnlyItsConnection() throws {

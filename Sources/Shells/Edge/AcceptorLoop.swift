@@ -58,8 +58,8 @@ final class AcceptorLoop {
     private var steps = HandshakeQueue<Arrival>()
     /// Number of connections that have ended in `steps` since it was last cleaned.
     private var endedStepCount = 0
-    /// The listeners whose latest batch of connections was full.
-    private var backlogs = Set<Int32>()
+    /// The listeners whose latest batch has left connections waiting.
+    private(set) var backlogs = Set<Int32>()
     private var isTurnQueued = false
     /// The timer for the end of a pause.
     private var pause: Poller.Timer?
@@ -111,6 +111,9 @@ final class AcceptorLoop {
                 return later { $0.observe(listener) }
             }
         }
+        // Without a further connection, no event would end the backlog.
+        var request = pollfd(fd: listener.descriptor, events: Int16(POLLIN), revents: 0)
+        guard unsafe poll(&request, 1, 0) != 0 else { return }
         backlogs.insert(listener.descriptor)
         // A new observation reports the remaining connections in the next poll.
         poller.forget(listener.descriptor)
