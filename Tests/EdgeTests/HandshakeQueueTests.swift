@@ -184,6 +184,30 @@ import Testing
         #expect(startedCount == 0 && maxCount == 1)
     }
 
+    /// Network 1 has very cheap steps of one kind, and three of twelve others at a time have one of the other kind.
+    @Test(arguments: [false, true]) func aNetworkCannotSaveTimeToExcludeNewOnes(isFirst: Bool) throws {
+        var steps = HandshakeSteps<Void>()
+        func append(_ network: UInt64) {
+            steps.append(.init(element: (), network: network, isFirst: isFirst == (network < 2)))
+        }
+        for network in [1] + Array(1...UInt64(4)) { append(network) }
+        var (now, start) = (UInt64(0), UInt64?.none)
+        while now < 20_000_000_000 {
+            let step = steps.next()
+            let network = try #require(step).network
+            if network == 0 { break }
+            let duration: UInt64 = network == 1 ? 10_000 : 3_000_000
+            now += duration
+            steps.charge(duration: duration, to: network)
+            append(network == 1 ? 1 : 2 + (network + 1) % 12)
+            if now > 10_000_000_000, start == nil {
+                start = now
+                append(0)
+            }
+        }
+        #expect(try now - #require(start) <= 14 * 25_000_000)
+    }
+
     @Test func aFloodOfNewNetworksExcludesNoOtherAndIsForgotten() throws {
         var steps = HandshakeSteps<Void>()
         var (nextNetwork, honestCount) = (UInt64(1), 0)
