@@ -39,6 +39,20 @@ import Testing
         #expect(queue.next(now: 1999) == nil && queue.next(now: 2000) == 2)
     }
 
+    /// Each of these steps is followed by a poll that accepts connections, which takes much longer.
+    @Test(arguments: [false, true]) func cheapStepsCountMoreDuringABacklog(isKnown: Bool) {
+        var queue = HandshakeQueue<UInt64>()
+        if isKnown { queue.markKnown(1) }
+        for _ in 0..<1000 { queue.append(20_000, from: 1, isFirstStep: true) }
+        for _ in 0..<10 { queue.append(2_000_000, from: 0, isFirstStep: true) }
+        let durations = (0..<UInt64(32)).map { number in
+            let duration = queue.next(now: number * 10_000_000) ?? 0
+            queue.charge(duration: duration, now: number * 10_000_000, hasBacklog: true)
+            return duration
+        }
+        #expect(durations.count { $0 == 2_000_000 } == 10)
+    }
+
     @Test func allNetworksPauseAfterASlowStepOfAKnownOne() {
         var queue = HandshakeQueue<UInt64>()
         let end = 3 * HandshakeQueue<UInt64>.ordinaryNanoseconds

@@ -39,6 +39,9 @@ struct HandshakeQueue<Element> {
     /// The longest step that a client can cause. A longer one has read changed files, which its rank need not repay.
     private static var maxDebtNanoseconds: Int { 300_000_000 }
 
+    /// Minimum cost of a step during a backlog. Its pause sleeps or accepts connections for about this time.
+    private static var minPauseNanoseconds: UInt64 { 1_000_000 }
+
     private var knownNetworks: Set<UInt64> = []
     private var slowNetworks: Set<UInt64> = []
     /// The steps by the raw value of their rank.
@@ -101,13 +104,13 @@ struct HandshakeQueue<Element> {
     ///     then lasts as long as the whole step.
     mutating func charge(duration: UInt64, now: UInt64, hasBacklog: Bool = false) {
         let pauseEnd = now + duration - (hasBacklog ? 0 : min(duration, Self.ordinaryNanoseconds))
-        let own = latest.rank.rawValue
-        ranks[own].waiting.charge(duration: duration, to: latest.network)
+        let (own, cost) = (latest.rank.rawValue, hasBacklog ? max(duration, Self.minPauseNanoseconds) : duration)
+        ranks[own].waiting.charge(duration: cost, to: latest.network)
         // Without a debt, each short step of a lower rank would permit a long one.
         if ranks[own].credit > 0 {
-            ranks[own].credit = max(ranks[own].credit - Int(duration), -Self.maxDebtNanoseconds)
+            ranks[own].credit = max(ranks[own].credit - Int(cost), -Self.maxDebtNanoseconds)
         }
-        for higher in 0..<own { ranks[higher].credit = min(0, ranks[higher].credit) + max(1, Int(duration)) }
+        for higher in 0..<own { ranks[higher].credit = min(0, ranks[higher].credit) + max(1, Int(cost)) }
         // The lower ranks must not fill the pause.
         for index in own..<ranks.count { ranks[index].pauseEnd = max(ranks[index].pauseEnd, pauseEnd) }
         if duration > Self.ordinaryNanoseconds { Self.insert(latest.network, into: &slowNetworks) }
