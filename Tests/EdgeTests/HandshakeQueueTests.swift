@@ -45,7 +45,7 @@ import Testing
         if isKnown { queue.markKnown(1) }
         for _ in 0..<1000 { queue.append(20_000, from: 1, isFirstStep: true) }
         for _ in 0..<10 { queue.append(2_000_000, from: 0, isFirstStep: true) }
-        let durations = (0..<UInt64(32)).map { number in
+        let durations = (0..<UInt64(20)).map { number in
             let duration = queue.next(now: number * 10_000_000) ?? 0
             queue.charge(duration: duration, now: number * 10_000_000, hasBacklog: true)
             return duration

@@ -39,9 +39,6 @@ struct HandshakeQueue<Element> {
     /// The longest step that a client can cause. A longer one has read changed files, which its rank need not repay.
     private static var maxDebtNanoseconds: Int { 300_000_000 }
 
-    /// Minimum cost of a step during a backlog. Its pause sleeps or accepts connections for about this time.
-    private static var minPauseNanoseconds: UInt64 { 1_000_000 }
-
     private var knownNetworks: Set<UInt64> = []
     private var slowNetworks: Set<UInt64> = []
     /// The steps by the raw value of their rank.
@@ -104,7 +101,8 @@ struct HandshakeQueue<Element> {
     ///     then lasts as long as the whole step.
     mutating func charge(duration: UInt64, now: UInt64, hasBacklog: Bool = false) {
         let pauseEnd = now + duration - (hasBacklog ? 0 : min(duration, Self.ordinaryNanoseconds))
-        let (own, cost) = (latest.rank.rawValue, hasBacklog ? max(duration, Self.minPauseNanoseconds) : duration)
+        // During a backlog, even the shortest pause accepts connections for milliseconds, so ordinary steps are equal.
+        let (own, cost) = (latest.rank.rawValue, hasBacklog ? max(duration, Self.ordinaryNanoseconds) : duration)
         ranks[own].waiting.charge(duration: cost, to: latest.network)
         // Without a debt, each short step of a lower rank would permit a long one.
         if ranks[own].credit > 0 {
