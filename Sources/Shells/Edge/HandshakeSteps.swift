@@ -81,8 +81,8 @@ struct HandshakeSteps<Element> {
 
     /// Records the duration of the latest step.
     mutating func charge(duration: UInt64, to network: UInt64) {
-        // The alternation of the lanes gives cheap steps less than their share. With the saved time, their network could
-        // exclude all others from its lane.
+        // The alternation of the lanes gives cheap steps less than their share. With the saved time, their network
+        // could exclude all others from its lane.
         times[network] = max(times[network] ?? clock, clock - min(clock, Self.slackNanoseconds)) + duration
         // Without this advance, a flood of new networks would always be earlier than a network that has had a step.
         clock += min(duration / UInt64(lanes.reduce(1) { $0 + $1.turns.count }), Self.slackNanoseconds)
