@@ -144,7 +144,7 @@ import Testing
         #expect(time < 2_300_000_000)
     }
 
-    /// Hostile networks, each of which replaces its finished handshakes.
+    /// Hostile networks that replace each finished handshake.
     struct Flood {
         var networkCount = 1
         var connectionCount = 100

@@ -5,8 +5,8 @@ internal import X509
 /// The order in which an acceptor performs the steps of handshakes. One step with hostile certificates can take 0.3 s.
 ///
 /// Networks share the time of their `Rank` equally. Each rank receives as much time as the lower ones together.
-/// Strangers therefore delay a known peer by about one step, however many addresses they have, and each address can
-/// delay other clients with only one slow step. Times are in nanoseconds on a monotonic clock.
+/// Strangers therefore delay a known peer's step by one step and its rank's debt, however many addresses they have.
+/// Each address can delay other clients with only one slow step. Times are in nanoseconds on a monotonic clock.
 struct HandshakeQueue<Element> {
     private enum Rank: Int, CaseIterable {
         /// A verified certificate has come from the network.

@@ -39,9 +39,9 @@ struct HandshakeSteps<Element> {
     private var lanes = [Lane(), Lane()]
     /// The virtual time at which an idle network begins.
     private var clock: UInt64 = 0
-    /// The virtual times of the waiting networks, and of those that may be ahead of the clock.
+    /// Virtual time of each network. An idle network is needed only while it is ahead of the clock.
     private(set) var times: [UInt64: UInt64] = [:]
-    /// Size of `times` at which the others are removed.
+    /// Size of `times` above which the unneeded networks are removed.
     private var cleaningCount = 0
     private var turnCount: UInt64 = 0
     /// Number of further steps since the latest first step.
