@@ -19,7 +19,10 @@ package final class RawListener {
         self.descriptor = descriptor
     }
 
-    package func startListening() { precondition(listen(descriptor, 16) == 0, "cannot listen") }
+    package func startListening(backlog: Int32 = 16) { precondition(listen(descriptor, backlog) == 0, "cannot listen") }
+
+    /// Refuses further connections.
+    package func stopListening() { precondition(shutdown(descriptor, Int32(SHUT_RD)) == 0, "cannot stop listening") }
 
     deinit { _ = Glibc.close(descriptor) }
 

@@ -1,4 +1,3 @@
-internal import DequeModule
 package import Edge
 package import HTTPMessages
 package import NIOCore
@@ -42,25 +41,17 @@ package struct HTTPClientResponse: Sendable {
 /// While few descriptors are free, repeatable requests wait for an open connection to their endpoint instead of adding
 /// a connection. Other requests fail. The caller limits the number of its requests.
 package final class HTTPClient {
-    private struct PostponedRequest {
-        let request: HTTPClientRequest
-        let promise: EventLoopPromise<HTTPClientResponse>
-        let deadline: NIODeadline
-    }
-
     package var eventLoop: any EventLoop { poller }
     private let poller: Poller
     private let dialer: Dialer
     /// The open connections, including those of `connect`.
     private var channels: [ObjectIdentifier: any Channel] = [:]
-    /// Idle connections, the most recently used last.
-    private var idle: [HTTPEndpoint: [HTTPClientConnection]] = [:]
-    /// Connecting, busy and idle connections for requests, by endpoint. Endpoints without connections have no entry.
-    private var open: [HTTPEndpoint: Set<ObjectIdentifier>] = [:]
-    /// Requests that wait for a connection. Their endpoint has at least one connection, but no idle connection.
-    private var postponed: [HTTPEndpoint: Deque<PostponedRequest>] = [:]
-    private var isStopped = false
-    private let maxIdleCount: Int
+    private var pools: [HTTPEndpoint: HTTPConnectionPool] = [:]
+    private(set) var isStopped = false
+    let maxIdleCount: Int
+
+    /// Number of connecting, busy and idle connections for requests.
+    var connectionCount: Int { pools.values.reduce(0) { $0 + $1.connections.count } }
 
     /// Size in bytes of a connection's unsent output above which it is not writable.
     private static let maxUnsentByteCount = 64 << 10
@@ -75,84 +66,40 @@ package final class HTTPClient {
     /// Closes all connections. No connection is opened from now on.
     package func stop() {
         isStopped = true
-        for next in exchange(&postponed, with: [:]).values.joined() { next.promise.fail(HTTPClientError.closed) }
+        for pool in pools.values { pool.stop() }
         for channel in channels.values { channel.close(promise: nil) }
     }
 
     package func closeIdleConnections() {
-        for connection in exchange(&idle, with: [:]).values.joined() { connection.close() }
+        for connection in pools.values.flatMap(\.idle) { connection.close() }
     }
 
     // MARK: Requests
 
     package func send(_ request: HTTPClientRequest, to endpoint: HTTPEndpoint) -> EventLoopFuture<HTTPClientResponse> {
         let promise = eventLoop.makePromise(of: HTTPClientResponse.self)
-        send(request, to: endpoint, promise)
+        send(request, to: endpoint, needsNewConnection: !request.isRepeatable, promise)
         return promise.futureResult
     }
 
-    private func send(
-        _ request: HTTPClientRequest, to endpoint: HTTPEndpoint, _ promise: EventLoopPromise<HTTPClientResponse>
+    func send(
+        _ request: HTTPClientRequest, to endpoint: HTTPEndpoint, needsNewConnection: Bool,
+        _ promise: EventLoopPromise<HTTPClientResponse>
     ) {
-        if request.isRepeatable, let connection = idle[endpoint]?.popLast() {
-            connection.send(request, promise)
-        } else {
-            sendOnNewConnection(request, to: endpoint, promise)
-        }
+        guard !isStopped else { return promise.fail(HTTPClientError.closed) }
+        let pool = pools[endpoint] ?? HTTPConnectionPool(to: endpoint, client: self)
+        pools[endpoint] = pool
+        if needsNewConnection { pool.sendOnNewConnection(request, promise) } else { pool.send(request, promise) }
     }
 
-    func sendOnNewConnection(
-        _ request: HTTPClientRequest, to endpoint: HTTPEndpoint, _ promise: EventLoopPromise<HTTPClientResponse>
-    ) {
-        guard !isStopped else {
-            promise.fail(HTTPClientError.closed)
-            return
-        }
-        let connection = HTTPClientConnection(to: endpoint, request, promise, client: self)
-        let openCount = open.values.reduce(0) { $0 + $1.count }
-        let isOptional = open[endpoint] != nil && openCount >= DescriptorBudget.guaranteedOutgoingCount
-        open[endpoint, default: []].insert(ObjectIdentifier(connection))
-        connect(to: endpoint, isOptional: isOptional, connection).assumeIsolated().whenFailure { connection.fail($0) }
+    func forget(_ pool: HTTPConnectionPool) {
+        if pools[pool.endpoint] === pool { pools[pool.endpoint] = nil }
     }
 
-    /// Queues a request for which no descriptor was free.
-    func postpone(
-        _ request: HTTPClientRequest, to endpoint: HTTPEndpoint, _ promise: EventLoopPromise<HTTPClientResponse>
-    ) {
-        guard !isStopped, open[endpoint] != nil, idle[endpoint]?.isEmpty != false else {
-            return send(request, to: endpoint, promise)
-        }
-        let deadline = NIODeadline.now() + .milliseconds(request.timeoutMilliseconds)
-        postponed[endpoint, default: []].append(
-            PostponedRequest(request: request, promise: promise, deadline: deadline))
-        // Connections that were busy at a change of the leader make room for later requests.
-        for connections in idle.values { connections.first?.close() }
-    }
-
-    /// Sends the first postponed request that has not timed out.
-    func sendPostponed(to endpoint: HTTPEndpoint) {
-        while let next = postponed[endpoint]?.popFirst() {
-            if next.deadline > .now() { return send(next.request, to: endpoint, next.promise) }
-            next.promise.fail(HTTPClientError.timeout)
-        }
-        postponed[endpoint] = nil
-    }
-
-    /// Keeps a connection open for later requests. Returns false if the endpoint already has enough idle connections.
-    func keep(_ connection: HTTPClientConnection, to endpoint: HTTPEndpoint) -> Bool {
-        guard !isStopped, idle[endpoint, default: []].count < maxIdleCount else { return false }
-        idle[endpoint, default: []].append(connection)
-        return true
-    }
-
-    func closed(_ connection: HTTPClientConnection, to endpoint: HTTPEndpoint) {
-        idle[endpoint]?.removeAll { $0 === connection }
-        if idle[endpoint]?.isEmpty == true { idle[endpoint] = nil }
-        guard open[endpoint]?.remove(ObjectIdentifier(connection)) != nil, open[endpoint]?.isEmpty == true else {
-            return
-        }
-        open[endpoint] = nil
-        sendPostponed(to: endpoint)
+    /// Closes an idle connection of each endpoint. Connections that were busy at a change of the leader thus make room
+    /// for later requests.
+    func releaseDescriptors() {
+        for connection in pools.values.compactMap(\.idle.first) { connection.close() }
     }
 
     // MARK: Connections

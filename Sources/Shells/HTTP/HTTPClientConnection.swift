@@ -7,7 +7,8 @@ internal import Primitives
 /// A connection to a server for consecutive requests.
 ///
 /// ```
-///                active             response
+///      +----------------------------------------+ active, and no request waits
+///      |         active             response    v
 ///   connecting ---------> waiting -----------> idle ---> closed, by the server or after `maxIdleTime`
 ///      | failed            |  ^                 |
 ///      v                   |  +-----------------+
@@ -32,33 +33,34 @@ final class HTTPClientConnection: ChannelInboundHandler {
         }
     }
 
-    private let endpoint: HTTPEndpoint
-    private let client: HTTPClient
+    private let pool: HTTPConnectionPool
     private var context: ChannelHandlerContext?
-    /// Nil if the connection is idle or closed.
     private var exchange: Exchange?
-    private var hasReceivedResponse = false
+    /// Whether the server may have closed the connection for its idleness.
+    private var hasBeenIdle = false
+    private var isClosed = false
     private var timer: Scheduled<Void>?
 
     /// Maximum idle time of a connection. It is shorter than that of the server (`requestTimeoutMilliseconds`), so that
     /// the server rarely closes a connection while a request is being sent.
     private static let maxIdleTime = TimeAmount.seconds(20)
 
-    init(
-        to endpoint: HTTPEndpoint, _ request: HTTPClientRequest, _ promise: EventLoopPromise<HTTPClientResponse>,
-        client: HTTPClient
-    ) {
-        self.endpoint = endpoint
-        self.client = client
+    init(in pool: HTTPConnectionPool) {
+        self.pool = pool
+    }
+
+    /// Sends a request as soon as the connection is open. It must have no other one.
+    func send(_ request: HTTPClientRequest, _ promise: EventLoopPromise<HTTPClientResponse>) {
+        assertAlways(exchange == nil && !isClosed, "only a free connection receives a request")
         exchange = Exchange(request: request, promise: promise)
         // The TLS handshake with a frozen server must not extend the request.
         close(after: .milliseconds(request.timeoutMilliseconds), .timeout)
+        write()
     }
 
-    /// Sends another request on an idle connection.
-    func send(_ request: HTTPClientRequest, _ promise: EventLoopPromise<HTTPClientResponse>) {
-        exchange = Exchange(request: request, promise: promise)
-        send()
+    func becomeIdle() {
+        hasBeenIdle = true
+        close(after: Self.maxIdleTime, .closed)
     }
 
     func close() { fail(HTTPClientError.closed) }
@@ -66,17 +68,17 @@ final class HTTPClientConnection: ChannelInboundHandler {
     /// Closes the connection and fails its request. If the server closed a reused connection before its response began,
     /// the request is sent again on a new connection.
     func fail(_ error: any Error) {
+        guard !isClosed else { return }
+        isClosed = true
         timer?.cancel()
-        client.closed(self, to: endpoint)
-        let (context, exchange) = (context, exchange)
-        self.context = nil
-        self.exchange = nil
-        context?.close(promise: nil)
+        let exchange = exchange.take()
+        context.take()?.close(promise: nil)
+        pool.remove(self, error: error)
         guard let exchange else { return }
         if case NetworkError.dial(_, .descriptorsReserved) = error, exchange.request.isRepeatable {
-            client.postpone(exchange.request, to: endpoint, exchange.promise)
-        } else if hasReceivedResponse, exchange.head == nil, !Self.isClientsDecision(error) {
-            client.sendOnNewConnection(exchange.request, to: endpoint, exchange.promise)
+            pool.client.send(exchange.request, to: pool.endpoint, needsNewConnection: false, exchange.promise)
+        } else if hasBeenIdle, exchange.head == nil, !Self.isClientsDecision(error) {
+            pool.client.send(exchange.request, to: pool.endpoint, needsNewConnection: true, exchange.promise)
         } else {
             exchange.promise.fail(error)
         }
@@ -92,28 +94,27 @@ final class HTTPClientConnection: ChannelInboundHandler {
     // MARK: Request
 
     func channelActive(context: ChannelHandlerContext) {
-        guard exchange != nil else { return context.close(promise: nil) }
+        guard !isClosed else { return context.close(promise: nil) }
         self.context = context
-        send()
+        if exchange == nil { pool.release(self) } else { write() }
     }
 
-    private func send() {
+    private func write() {
         guard let context, let request = exchange?.request else { return }
         let head = HTTPClient.head(
-            request.method, request.path, endpoint, request.fields, bodyByteCount: request.body?.count)
+            request.method, request.path, pool.endpoint, request.fields, bodyByteCount: request.body?.count)
         context.write(wrapOutboundOut(.head(head)), promise: nil)
         if let body = request.body {
             let buffer = context.channel.allocator.buffer(bytes: body)
             context.write(wrapOutboundOut(.body(.byteBuffer(buffer))), promise: nil)
         }
         exchange?.sendTime = .now()
-        close(after: .milliseconds(request.timeoutMilliseconds), .timeout)
         context.writeAndFlush(wrapOutboundOut(.end(nil)), promise: nil)
     }
 
     private func close(after time: TimeAmount, _ error: HTTPClientError) {
         timer?.cancel()
-        timer = client.eventLoop.assumeIsolated().scheduleTask(in: time) { [self] in fail(error) }
+        timer = pool.client.eventLoop.assumeIsolated().scheduleTask(in: time) { [self] in fail(error) }
     }
 
     // MARK: Response
@@ -137,13 +138,8 @@ final class HTTPClientConnection: ChannelInboundHandler {
     private func finish() {
         guard let exchange, let head = exchange.head else { return }
         self.exchange = nil
-        hasReceivedResponse = true
-        if head.isKeepAlive, client.keep(self, to: endpoint) {
-            close(after: Self.maxIdleTime, .closed)
-            client.sendPostponed(to: endpoint)
-        } else {
-            close()
-        }
+        hasBeenIdle = true
+        if head.isKeepAlive { pool.release(self) } else { close() }
         // The caller may send another request immediately, so the connection is released first.
         exchange.promise.succeed(
             HTTPClientResponse(

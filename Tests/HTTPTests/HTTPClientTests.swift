@@ -1,0 +1,137 @@
+import Edge
+import HTTPMessages
+import NIOCore
+import Primitives
+import RawSockets
+import Testing
+
+@testable import HTTP
+
+/// The assignment of requests to connections. The dialer has its own poller, so dials advance only if a test polls it.
+@Suite final class HTTPClientTests {
+    private let (poller, dialing): (Poller, Poller)
+    private let client: HTTPClient
+    private let listener = RawListener(isListening: false)
+    /// The status or the error of each ended request.
+    private var results: [String] = []
+
+    init() throws {
+        (poller, dialing) = try (Poller(), Poller())
+        client = HTTPClient(on: poller, dialer: Dialer(Dialer.Settings(), on: dialing), maxIdleCount: 100)
+    }
+
+    private func stop() {
+        client.stop()
+        dialing.close()
+        poller.close()
+    }
+
+    private func send(count: Int = 1, timeoutMilliseconds: Int64 = 60_000) throws {
+        let endpoint = try #require(HTTPEndpoint(Bytes(text: "http://127.0.0.1:\(listener.port)")))
+        poller.adopt()
+        for _ in 0..<count {
+            client.send(HTTPClientRequest(path: "/", timeoutMilliseconds: timeoutMilliseconds), to: endpoint)
+                .assumeIsolated().whenComplete { [self] result in
+                    switch result {
+                    case .success(let response): results.append("\(response.status)")
+                    case .failure(let error): results.append(HTTPClient.describe(error))
+                    }
+                }
+        }
+    }
+
+    private func wait(dials: Bool, until isDone: () -> Bool) throws {
+        let deadline = Poller.time() + 20_000_000_000
+        while !isDone() {
+            try #require(Poller.time() < deadline, "results: \(results)")
+            if dials { dialing.poll(timeoutNanoseconds: 0) }
+            poller.poll(timeoutNanoseconds: 1_000_000)
+        }
+    }
+
+    /// Returns a connection that has received a request.
+    private func busyConnection() throws -> RawConnection {
+        listener.startListening()
+        try send()
+        var connection: RawConnection?
+        try wait(dials: true) {
+            connection = connection ?? listener.accept(withinMilliseconds: 0)
+            return connection?.message(withinMilliseconds: 0) != nil
+        }
+        return try #require(connection)
+    }
+
+    private func respond(_ connection: RawConnection) { connection.write("HTTP/1.1 204 No Content\r\n\r\n") }
+
+    /// A flood of the leader's port would otherwise let the leases of forwarded renewals expire.
+    @Test func requestsDoNotWaitForSlowDials() throws {
+        defer { stop() }
+        let connection = try busyConnection()
+        try send(count: 100)
+        respond(connection)
+        try wait(dials: false) {
+            if connection.message(withinMilliseconds: 0) != nil { respond(connection) }
+            return results.count == 101
+        }
+        #expect(Set(results) == ["204"])
+        // The dials are few, and their connections serve later requests.
+        #expect(client.connectionCount == 1 + HTTPConnectionPool.minDialCount)
+        var others: [RawConnection] = []
+        try wait(dials: true) {
+            others += listener.accept(withinMilliseconds: 0).map { [$0] } ?? []
+            return others.count == HTTPConnectionPool.minDialCount
+        }
+        try send(count: 1 + others.count)
+        var waiting = others + [connection]
+        try wait(dials: true) {
+            waiting.removeAll { $0.message(withinMilliseconds: 0) != nil }
+            return waiting.isEmpty
+        }
+    }
+
+    @Test func aSlowServerReceivesAllRequestsAtOnce() throws {
+        defer { stop() }
+        listener.startListening(backlog: 100)
+        try send(count: 100)
+        var connections: [RawConnection] = []
+        try wait(dials: true) {
+            connections += listener.accept(withinMilliseconds: 0).map { [$0] } ?? []
+            return connections.count == 100
+        }
+        #expect(client.connectionCount == 100)
+    }
+
+    /// The caller can then try the server's next URL.
+    @Test func failedDialsEndAllRequests() throws {
+        defer { stop() }
+        try send(count: 100)
+        try wait(dials: true) { !results.isEmpty }
+        #expect(results.count > 100 - HTTPConnectionPool.minDialCount)
+        try wait(dials: true) { results.count == 100 }
+        #expect(results.allSatisfy { $0.hasSuffix("connection refused") } && client.connectionCount == 0)
+    }
+
+    @Test func failedDialsEndNoRequestsOfAServerThatResponds() throws {
+        defer { stop() }
+        let connection = try busyConnection()
+        listener.stopListening()
+        try send(count: 20)
+        // A dial starts in one poll, and fails in a later one.
+        for count in 1...21 {
+            respond(connection)
+            try wait(dials: false) {
+                results.count >= count && (count == 21 || connection.message(withinMilliseconds: 0) != nil)
+            }
+            dialing.poll(timeoutNanoseconds: 0)
+        }
+        #expect(Set(results) == ["204"])
+    }
+
+    @Test func waitingRequestsEndWithTheirTimeoutsOrWithTheClient() throws {
+        try send(count: 20)
+        try send(count: 20, timeoutMilliseconds: 10)
+        try wait(dials: false) { results.count == 20 }
+        stop()
+        #expect(results == Array(repeating: "i/o timeout", count: 20) + repeatElement("EOF", count: 20))
+    }
+}
