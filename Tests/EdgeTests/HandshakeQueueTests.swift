@@ -39,18 +39,16 @@ import Testing
         #expect(queue.next(now: 1999) == nil && queue.next(now: 2000) == 2)
     }
 
-    /// Each of these steps is followed by a poll that accepts connections, which takes much longer.
-    @Test(arguments: [false, true]) func cheapStepsCountMoreDuringABacklog(isKnown: Bool) {
+    /// Cheap steps would otherwise cost a poll each, and receive most of the thread's time.
+    @Test func aLongPollDuringABacklogPermitsSeveralSteps() {
         var queue = HandshakeQueue<UInt64>()
-        if isKnown { queue.markKnown(1) }
         for _ in 0..<1000 { queue.append(20_000, from: 1, isFirstStep: true) }
-        for _ in 0..<10 { queue.append(2_000_000, from: 0, isFirstStep: true) }
-        let durations = (0..<UInt64(20)).map { number in
-            let duration = queue.next(now: number * 10_000_000) ?? 0
-            queue.charge(duration: duration, now: number * 10_000_000, hasBacklog: true)
-            return duration
+        var now: UInt64 = 3_000_000
+        while let duration = queue.next(now: now) {
+            now += duration
+            queue.charge(duration: duration, now: now, hasBacklog: true)
         }
-        #expect(durations.count { $0 == 2_000_000 } == 10)
+        #expect(now == 6_020_000)
     }
 
     @Test func allNetworksPauseAfterASlowStepOfAKnownOne() {
@@ -69,7 +67,7 @@ import Testing
         queue.markKnown(0)
         for element in 0..<UInt64(12) { queue.append(element, from: element % 4, isFirstStep: element < 8) }
         queue.removeAll { $0 % 2 == 0 || $0 == 1 }
-        #expect(drain(&queue) == [9, 11, 5, 3, 7])
+        #expect(drain(&queue) == [9, 5, 11, 3, 7])
     }
 
     @Test func knownNetworksShareHalfOfTheTime() {
@@ -181,7 +179,9 @@ import Testing
                 queue.append((network, following), from: network, isFirstStep: following == 0)
             }
         }
-        #expect(used.hostile <= UInt64(flood.networkCount) * (used.honest + 150_000))
+        // A network can be ahead by two quanta and a step, and by the step that has changed its rank.
+        let lead = try 2 * (HandshakeSteps<Void>.quantumNanoseconds / 1000 + #require(flood.steps.max()))
+        #expect(used.hostile <= UInt64(flood.networkCount) * (used.honest + lead))
     }
 
     /// Otherwise the budget would evict handshakes in progress.
@@ -235,7 +235,7 @@ import Testing
             append(isHonest ? 0 : nextNetwork)
             if isHonest { honestCount += 1 } else { nextNetwork += 1 }
         }
-        #expect(honestCount >= 500 && steps.times.count < 200)
+        #expect(honestCount >= 500 && steps.networkCount < 200)
     }
 
     @Test func aBurstOvertakesStrangersOnceItsNetworkIsKnown() {

@@ -36,18 +36,20 @@ struct HandshakeQueue<Element> {
     /// acceptor can accept and read the connections that have arrived meanwhile.
     static var ordinaryNanoseconds: UInt64 { 10_000_000 }
 
-    /// The longest step that a client can cause. A longer one has read changed files, which its rank need not repay.
-    private static var maxDebtNanoseconds: Int { 300_000_000 }
+    /// The longest step that a client can cause. A longer one has read changed files, which nobody needs to repay.
+    private static var maxStepNanoseconds: UInt64 { 300_000_000 }
 
     private var knownNetworks: Set<UInt64> = []
     private var slowNetworks: Set<UInt64> = []
     /// The steps by the raw value of their rank.
     private var ranks = Rank.allCases.map { _ in Steps() }
+    /// The end of the pause of all ranks.
+    private var backlogPauseEnd: UInt64 = 0
     /// The origin of the latest step.
     private var latest = (rank: Rank.new, network: UInt64(0))
 
     /// The earliest time of the next step; nil if there is none.
-    var nextTime: UInt64? { ranks.lazy.map(\.nextTime).filter { $0 < .max }.min() }
+    var nextTime: UInt64? { ranks.lazy.map(\.nextTime).filter { $0 < .max }.min().map { max($0, backlogPauseEnd) } }
 
     /// Notes that a client in a network has proven its certificate.
     mutating func markKnown(_ network: UInt64) { Self.insert(network, into: &knownNetworks) }
@@ -73,6 +75,7 @@ struct HandshakeQueue<Element> {
 
     /// Removes the next step; nil if none is due. `charge` must follow the step.
     mutating func next(now: UInt64) -> Element? {
+        guard now >= backlogPauseEnd else { return nil }
         while let rank = nextRank(now: now), let step = ranks[rank.rawValue].waiting.next() {
             // A network can have queued many steps before its first slow one, or before its first proof. Moving a step
             // costs it no time, so all of them move in one turn.
@@ -97,21 +100,25 @@ struct HandshakeQueue<Element> {
     ///
     /// - Parameters:
     ///   - duration: Its CPU time. A busy or suspended machine must not cause pauses.
-    ///   - hasBacklog: Whether connections wait in a listener's backlog. A known peer can be among them, so the pause
-    ///     then lasts as long as the whole step.
+    ///   - hasBacklog: Whether connections wait in a listener's backlog.
     mutating func charge(duration: UInt64, now: UInt64, hasBacklog: Bool = false) {
-        let pauseEnd = now + duration - (hasBacklog ? 0 : min(duration, Self.ordinaryNanoseconds))
-        // During a backlog, even the shortest pause accepts connections for milliseconds, so ordinary steps are equal.
-        let (own, cost) = (latest.rank.rawValue, hasBacklog ? max(duration, Self.ordinaryNanoseconds) : duration)
+        let (own, cost) = (latest.rank.rawValue, min(duration, Self.maxStepNanoseconds))
         ranks[own].waiting.charge(duration: cost, to: latest.network)
         // Without a debt, each short step of a lower rank would permit a long one.
-        if ranks[own].credit > 0 {
-            ranks[own].credit = max(ranks[own].credit - Int(cost), -Self.maxDebtNanoseconds)
-        }
+        if ranks[own].credit > 0 { ranks[own].credit -= Int(cost) }
         for higher in 0..<own { ranks[higher].credit = min(0, ranks[higher].credit) + max(1, Int(cost)) }
+        let ordinary = min(cost, Self.ordinaryNanoseconds)
+        if hasBacklog { pauseForBacklog(after: ordinary, now: now) }
+        guard cost > ordinary else { return }
+        Self.insert(latest.network, into: &slowNetworks)
         // The lower ranks must not fill the pause.
-        for index in own..<ranks.count { ranks[index].pauseEnd = max(ranks[index].pauseEnd, pauseEnd) }
-        if duration > Self.ordinaryNanoseconds { Self.insert(latest.network, into: &slowNetworks) }
+        for index in own..<ranks.count { ranks[index].pauseEnd = max(ranks[index].pauseEnd, now + cost - ordinary) }
+    }
+
+    /// Leaves half of the time to the backlog, which can contain a known peer. Each step is followed by a pause of its
+    /// duration. A pause ends only with a poll, which can take much longer, so that time counts towards later pauses.
+    private mutating func pauseForBacklog(after duration: UInt64, now: UInt64) {
+        backlogPauseEnd = max(backlogPauseEnd + duration, now - min(now, Self.ordinaryNanoseconds)) + duration
     }
 }
 

@@ -2,12 +2,12 @@ internal import DequeModule
 internal import HeapModule
 internal import Primitives
 
-/// Waiting steps of handshakes, whose networks share the time equally (start-time fair queueing; Goyal, Vin and Cheng,
-/// 1996).
+/// Waiting steps of handshakes, whose networks share the time equally (deficit round robin; Shreedhar and Varghese,
+/// 1995).
 ///
-/// Each network has a virtual time, which advances by the duration of its steps. The network with the earliest one is
-/// next. Between networks with similar times, handshakes in progress mostly precede new handshakes, which could
-/// otherwise evict them. Times are in nanoseconds.
+/// A network may use a quantum of time in each round, and skips rounds after a longer step. A new network joins the
+/// next round, so every round ends. Unlike in `FairTimeQueue`, a network keeps its place while it waits for its client.
+/// Handshakes in progress therefore end before those of other networks begin, which could evict them.
 struct HandshakeSteps<Element> {
     struct Step {
         let element: Element
@@ -15,99 +15,101 @@ struct HandshakeSteps<Element> {
         let isFirst: Bool
     }
 
-    private struct Turn: Comparable {
-        /// The network's virtual time when the turn was queued. It can have advanced since.
-        let time: UInt64
+    private struct Place: Comparable {
+        let round: UInt64
         let number: UInt64
         let network: UInt64
 
-        static func < (left: Turn, right: Turn) -> Bool { (left.time, left.number) < (right.time, right.number) }
+        static func < (left: Place, right: Place) -> Bool { (left.round, left.number) < (right.round, right.number) }
     }
 
-    /// The first steps, or the further ones. Each network with a step has one turn.
-    private struct Lane {
-        var steps: [UInt64: Deque<Element>] = [:]
-        var turns = Heap<Turn>()
+    /// The steps of a network.
+    private struct Line {
+        var place: Place
+        /// Time in nanoseconds that the network has used at its place.
+        var usedNanoseconds: UInt64 = 0
+        var first = Deque<Step>()
+        var further = Deque<Step>()
+        /// Number of further steps since the latest first step.
+        var furtherCount = 0
+
+        var isEmpty: Bool { first.isEmpty && further.isEmpty }
+
+        /// The round of the network's next step.
+        var round: UInt64 { place.round + usedNanoseconds / quantumNanoseconds }
+
+        /// Whether the network has used no time that still counts, and has missed a whole round.
+        func isObsolete(inRound current: UInt64) -> Bool { isEmpty && round + 1 < current }
+
+        mutating func next() -> Step? {
+            let isFirst = further.isEmpty || !first.isEmpty && furtherCount >= furtherCountPerFirst
+            furtherCount = isFirst ? 0 : furtherCount + 1
+            return isFirst ? first.popFirst() : further.popFirst()
+        }
     }
 
-    /// Number of further steps for each first step. An ordinary handshake needs one or two.
+    /// Time of a network in each round, which suffices for an ordinary handshake.
+    static var quantumNanoseconds: UInt64 { 20_000_000 }
+    /// Number of a network's further steps for each of its first steps. An ordinary handshake needs one or two.
     private static var furtherCountPerFirst: Int { 4 }
-    /// Maximum difference of similar virtual times, which suffices for an ordinary handshake.
-    private static var slackNanoseconds: UInt64 { 20_000_000 }
 
-    /// The further steps, and the first ones.
-    private var lanes = [Lane(), Lane()]
-    /// The virtual time at which an idle network begins.
-    private var clock: UInt64 = 0
-    /// Virtual time of each network. An idle network is needed only while it is ahead of the clock.
-    private(set) var times: [UInt64: UInt64] = [:]
-    /// Size of `times` above which the unneeded networks are removed.
+    private var lines: [UInt64: Line] = [:]
+    /// The places of the lines that are not empty.
+    private var places = Heap<Place>()
+    private var placeCount: UInt64 = 0
+    private var round: UInt64 = 0
+    /// Number of lines above which the obsolete ones are removed.
     private var cleaningCount = 0
-    private var turnCount: UInt64 = 0
-    /// Number of further steps since the latest first step.
-    private var furtherCount = 0
 
-    var isEmpty: Bool { lanes.allSatisfy(\.steps.isEmpty) }
+    var isEmpty: Bool { places.isEmpty }
+
+    /// Number of networks in memory. Except for recent ones, they have waiting steps.
+    var networkCount: Int { lines.count }
 
     mutating func append(_ step: Step) {
-        if times.count > cleaningCount {
-            times = times.filter { $0.value > clock || isWaiting($0.key) }
-            cleaningCount = 2 * times.count + 64
+        if lines.count > cleaningCount {
+            lines = lines.filter { !$0.value.isObsolete(inRound: round) }
+            cleaningCount = 2 * lines.count + 64
         }
-        let lane = step.isFirst ? 1 : 0
-        if !isWaiting(step.network) { times[step.network] = max(times[step.network] ?? 0, clock) }
-        if lanes[lane].steps[step.network] == nil { queueTurn(of: step.network, in: lane) }
-        lanes[lane].steps[step.network, default: []].append(step.element)
+        var line =
+            lines.removeValue(forKey: step.network).flatMap { $0.isObsolete(inRound: round) ? nil : $0 }
+            ?? Line(place: lastPlace(inRound: round + 1, for: step.network))
+        if line.isEmpty { places.insert(line.place) }
+        if step.isFirst { line.first.append(step) } else { line.further.append(step) }
+        lines[step.network] = line
     }
 
     /// Removes the next step; nil if there is none. If it is performed, `charge` must follow.
     mutating func next() -> Step? {
-        let (first, further) = (nextTime(in: 1), nextTime(in: 0))
-        guard min(first, further) < .max else { return nil }
-        clock = max(clock, min(first, further))
-        let areSimilar = max(first, further, clock) - clock <= Self.slackNanoseconds
-        let isFirst = areSimilar ? furtherCount >= Self.furtherCountPerFirst : first < further
-        furtherCount = isFirst ? 0 : furtherCount + 1
-        let lane = isFirst ? 1 : 0
-        let network = lanes[lane].turns.removeMin().network
-        guard let element = lanes[lane].steps[network]?.popFirst() else { unreachable("a turn has a step") }
-        if lanes[lane].steps[network]?.isEmpty == true {
-            lanes[lane].steps[network] = nil
-        } else {
-            queueTurn(of: network, in: lane)
+        while let place = places.popMin() {
+            guard var line = lines.removeValue(forKey: place.network) else { unreachable("a place has a line") }
+            defer {
+                if !line.isEmpty { places.insert(line.place) }
+                lines[place.network] = line
+            }
+            if line.round == place.round {
+                round = max(round, place.round)
+                return line.next()
+            }
+            line.place = lastPlace(inRound: line.round, for: place.network)
+            line.usedNanoseconds %= Self.quantumNanoseconds
         }
-        return Step(element: element, network: network, isFirst: isFirst)
+        return nil
     }
 
-    /// Records the duration of the latest step.
-    mutating func charge(duration: UInt64, to network: UInt64) {
-        // The alternation of the lanes gives cheap steps less than their share. With the saved time, their network
-        // could exclude all others from its lane.
-        times[network] = max(times[network] ?? clock, clock - min(clock, Self.slackNanoseconds)) + duration
-        // Without this advance, a flood of new networks would always be earlier than a network that has had a step.
-        clock += min(duration / UInt64(lanes.reduce(1) { $0 + $1.turns.count }), Self.slackNanoseconds)
-    }
+    /// Records the duration in nanoseconds of the latest step.
+    mutating func charge(duration: UInt64, to network: UInt64) { lines[network]?.usedNanoseconds += duration }
 
     mutating func removeAll(where isRemoved: (Element) -> Bool) {
-        lanes = lanes.map { lane in
-            let steps = lane.steps.mapValues { $0.filter { !isRemoved($0) } }.filter { !$0.value.isEmpty }
-            return Lane(steps: steps, turns: Heap(lane.turns.unordered.filter { steps[$0.network] != nil }))
+        for index in lines.values.indices {
+            lines.values[index].first.removeAll { isRemoved($0.element) }
+            lines.values[index].further.removeAll { isRemoved($0.element) }
         }
+        places = Heap(lines.values.lazy.filter { !$0.isEmpty }.map(\.place))
     }
 
-    private func isWaiting(_ network: UInt64) -> Bool { lanes.contains { $0.steps[network] != nil } }
-
-    private mutating func queueTurn(of network: UInt64, in lane: Int) {
-        turnCount += 1
-        lanes[lane].turns.insert(Turn(time: times[network] ?? clock, number: turnCount, network: network))
-    }
-
-    /// Moves the earliest network of a lane to its front, and returns its virtual time; `max` if the lane is empty.
-    private mutating func nextTime(in lane: Int) -> UInt64 {
-        while let turn = lanes[lane].turns.min, turn.time < times[turn.network] ?? 0 {
-            lanes[lane].turns.removeMin()
-            queueTurn(of: turn.network, in: lane)
-        }
-        return lanes[lane].turns.min?.time ?? .max
+    private mutating func lastPlace(inRound round: UInt64, for network: UInt64) -> Place {
+        placeCount += 1
+        return Place(round: round, number: placeCount, network: network)
     }
 }
