@@ -67,7 +67,7 @@ import Testing
         queue.markKnown(0)
         for element in 0..<UInt64(12) { queue.append(element, from: element % 4, isFirstStep: element < 8) }
         queue.removeAll { $0 % 2 == 0 || $0 == 1 }
-        #expect(drain(&queue) == [9, 5, 11, 3, 7])
+        #expect(drain(&queue) == [9, 11, 5, 3, 7])
     }
 
     @Test func knownNetworksShareHalfOfTheTime() {
@@ -179,8 +179,8 @@ import Testing
                 queue.append((network, following), from: network, isFirstStep: following == 0)
             }
         }
-        // A network can be ahead by two quanta and a step, and by the step that has changed its rank.
-        let lead = try 2 * (HandshakeSteps<Void>.quantumNanoseconds / 1000 + #require(flood.steps.max()))
+        // A network can be ahead by the four steps of a turn.
+        let lead = try 4 * #require(flood.steps.max())
         #expect(used.hostile <= UInt64(flood.networkCount) * (used.honest + lead))
     }
 
@@ -272,7 +272,7 @@ import Testing
         var queue = HandshakeQueue<UInt64>()
         for _ in 0..<2 { queue.append(1, from: 0, isFirstStep: true) }
         for _ in 0..<6 { queue.append(2, from: 0, isFirstStep: false) }
-        #expect(drain(&queue) == [2, 2, 2, 2, 1, 2, 2, 1])
+        #expect(drain(&queue) == [2, 2, 2, 1, 2, 2, 2, 1])
     }
 
     @Test func latestNetworkIsKnownAboveTheLimit() {

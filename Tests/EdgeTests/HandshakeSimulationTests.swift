@@ -44,9 +44,13 @@ import Testing
             for _ in 0...pick(0..<40) {
                 let networks = (0...pick([0, 3, networks.count])).map { _ in pick(networks) }
                 let steps = (0...pick(0..<3)).map { _ in (pick([false, true]), pick(durations)) }
-                attackers += repeatElement(Attacker(networks: networks, steps: steps), count: pick([1, 1, 100]))
+                for _ in 0..<pick([1, 1, 100]) { add(Attacker(networks: networks, steps: steps)) }
             }
-            for index in attackers.indices { append(index) }
+        }
+
+        mutating func add(_ attacker: Attacker) {
+            attackers.append(attacker)
+            append(attackers.count - 1)
         }
 
         private mutating func append(_ index: Int) {
@@ -122,11 +126,24 @@ import Testing
         var acceptor = Acceptor(networks: 1..<1 + count, durations: Self.ordinary, &random)
         for network in 0...count where seed % 2 == 1 { acceptor.queue.markKnown(network) }
         acceptor.run(for: 300_000_000)
-        let round = count * HandshakeSteps<Client>.quantumNanoseconds
-        #expect(acceptor.duration(ofBurst: 1) < Self.stretch * (3 * round + 10_000_000))
+        let lead = count * 4 * HandshakeQueue<Client>.ordinaryNanoseconds
+        #expect(acceptor.duration(ofBurst: 1) < Self.stretch * (lead + 10_000_000))
         let before = acceptor.used.hostile
-        #expect(acceptor.duration(ofBurst: 200) < Self.stretch * ((count + 1) * Self.work + 3 * round))
-        #expect(acceptor.used.hostile - before < count * Self.work + 3 * round)
+        #expect(acceptor.duration(ofBurst: 200) < Self.stretch * ((count + 1) * Self.work + lead))
+        #expect(acceptor.used.hostile - before < count * Self.work + lead)
+    }
+
+    /// A turn of a fixed length would let cheap steps delay it as much as costly ones.
+    @Test(arguments: seeds) func eachNetworkDelaysAHandshakeByFourOfItsSteps(seed: UInt64) {
+        var random = SeededEntropy(seed: seed)
+        var acceptor = Acceptor(networks: 1..<301, durations: [30_000, 500_000], &random)
+        for network in 1...UInt64(300) {
+            let kinds = [[true], [false], [true, false, false, false]][Int(seed % 3)]
+            for _ in 0..<5 { acceptor.add(Attacker(networks: [network], steps: kinds.map { ($0, 500_000) })) }
+        }
+        acceptor.run(for: random.next() % 1_000_000_000)
+        let before = acceptor.used.hostile
+        #expect(acceptor.duration(ofBurst: 1) < 60_000_000_000 && acceptor.used.hostile - before < 300 * 4 * 500_000)
     }
 
     /// With odd seeds, the hostile networks are known, as after a revocation.

@@ -2,12 +2,13 @@ internal import DequeModule
 internal import HeapModule
 internal import Primitives
 
-/// Waiting steps of handshakes, whose networks share the time equally (deficit round robin; Shreedhar and Varghese,
-/// 1995).
+/// Waiting steps of handshakes, whose networks share the time equally (start-time fair queueing; Goyal, Vin and Cheng,
+/// 1996).
 ///
-/// A network may use a quantum of time in each round, and skips rounds after a longer step. A new network joins the
-/// next round, so every round ends. Unlike in `FairTimeQueue`, a network keeps its place while it waits for its client.
-/// Handshakes in progress therefore end before those of other networks begin, which could evict them.
+/// Each network has a virtual time, which advances by the duration of its steps. The network with the earliest one has
+/// the next turn. A turn that begins a handshake includes a few further steps, which precede all other turns whenever
+/// they arrive. Handshakes in progress thus end before those of other networks begin, which could evict them. Times are
+/// in nanoseconds.
 struct HandshakeSteps<Element> {
     struct Step {
         let element: Element
@@ -15,101 +16,108 @@ struct HandshakeSteps<Element> {
         let isFirst: Bool
     }
 
-    private struct Place: Comparable {
-        let round: UInt64
+    private struct Turn: Comparable {
+        /// The network's virtual time when the turn was queued. It can have advanced since.
+        let time: UInt64
         let number: UInt64
         let network: UInt64
 
-        static func < (left: Place, right: Place) -> Bool { (left.round, left.number) < (right.round, right.number) }
+        static func < (left: Turn, right: Turn) -> Bool { (left.time, left.number) < (right.time, right.number) }
     }
 
-    /// The steps of a network.
+    /// A network, and its steps that wait for a turn.
     private struct Line {
-        var place: Place
-        /// Time in nanoseconds that the network has used at its place.
-        var usedNanoseconds: UInt64 = 0
+        var time: UInt64 = 0
         var first = Deque<Step>()
         var further = Deque<Step>()
-        /// Number of further steps since the latest first step.
+        /// Number of turns since the latest first step.
         var furtherCount = 0
+        /// Number of further steps that need no turn of their own.
+        var includedCount = 0
 
         var isEmpty: Bool { first.isEmpty && further.isEmpty }
 
-        /// The round of the network's next step.
-        var round: UInt64 { place.round + usedNanoseconds / quantumNanoseconds }
-
-        /// Whether the network has used no time that still counts, and has missed a whole round.
-        func isObsolete(inRound current: UInt64) -> Bool { isEmpty && round + 1 < current }
-
         mutating func next() -> Step? {
-            let isFirst = further.isEmpty || !first.isEmpty && furtherCount >= furtherCountPerFirst
-            furtherCount = isFirst ? 0 : furtherCount + 1
-            return isFirst ? first.popFirst() : further.popFirst()
+            guard further.isEmpty || !first.isEmpty && furtherCount >= furtherCountPerFirst else {
+                furtherCount += 1
+                return further.popFirst()
+            }
+            (furtherCount, includedCount) = (0, furtherCountPerFirst)
+            return first.popFirst()
         }
     }
 
-    /// Time of a network in each round, which suffices for an ordinary handshake.
-    static var quantumNanoseconds: UInt64 { 20_000_000 }
-    /// Number of a network's further steps for each of its first steps. An ordinary handshake needs one or two.
-    private static var furtherCountPerFirst: Int { 4 }
+    /// Number of further steps that a first one includes, and of those that precede the network's next first one. An
+    /// ordinary handshake needs one or two.
+    private static var furtherCountPerFirst: Int { 3 }
 
     private var lines: [UInt64: Line] = [:]
-    /// The places of the lines that are not empty.
-    private var places = Heap<Place>()
-    private var placeCount: UInt64 = 0
-    private var round: UInt64 = 0
-    /// Number of lines above which the obsolete ones are removed.
+    /// One turn for each line that is not empty.
+    private var turns = Heap<Turn>()
+    private var turnCount: UInt64 = 0
+    /// The further steps of earlier turns.
+    private var included = Deque<Step>()
+    /// The virtual time at which an idle network begins.
+    private var clock: UInt64 = 0
+    /// Number of lines above which the unneeded ones are removed.
     private var cleaningCount = 0
 
-    var isEmpty: Bool { places.isEmpty }
+    var isEmpty: Bool { turns.isEmpty && included.isEmpty }
 
-    /// Number of networks in memory. Except for recent ones, they have waiting steps.
+    /// Number of networks in memory. An idle network is needed only while it is ahead of the clock.
     var networkCount: Int { lines.count }
 
     mutating func append(_ step: Step) {
         if lines.count > cleaningCount {
-            lines = lines.filter { !$0.value.isObsolete(inRound: round) }
+            lines = lines.filter { $0.value.time > clock || !$0.value.isEmpty }
             cleaningCount = 2 * lines.count + 64
         }
-        var line =
-            lines.removeValue(forKey: step.network).flatMap { $0.isObsolete(inRound: round) ? nil : $0 }
-            ?? Line(place: lastPlace(inRound: round + 1, for: step.network))
-        if line.isEmpty { places.insert(line.place) }
+        var line = lines.removeValue(forKey: step.network) ?? Line()
+        defer { lines[step.network] = line }
+        if line.isEmpty { line.time = max(line.time, clock) }
+        if !step.isFirst, line.includedCount > 0 {
+            line.includedCount -= 1
+            return included.append(step)
+        }
+        if line.isEmpty { queueTurn(of: step.network, at: line.time) }
         if step.isFirst { line.first.append(step) } else { line.further.append(step) }
-        lines[step.network] = line
     }
 
     /// Removes the next step; nil if there is none. If it is performed, `charge` must follow.
     mutating func next() -> Step? {
-        while let place = places.popMin() {
-            guard var line = lines.removeValue(forKey: place.network) else { unreachable("a place has a line") }
-            defer {
-                if !line.isEmpty { places.insert(line.place) }
-                lines[place.network] = line
+        if let step = included.popFirst() { return step }
+        while let turn = turns.popMin() {
+            guard let time = lines[turn.network]?.time else { unreachable("a turn has a line") }
+            guard time == turn.time else {
+                queueTurn(of: turn.network, at: time)
+                continue
             }
-            if line.round == place.round {
-                round = max(round, place.round)
-                return line.next()
-            }
-            line.place = lastPlace(inRound: line.round, for: place.network)
-            line.usedNanoseconds %= Self.quantumNanoseconds
+            clock = max(clock, time)
+            let step = lines[turn.network]?.next()
+            if lines[turn.network]?.isEmpty == false { queueTurn(of: turn.network, at: time) }
+            return step
         }
         return nil
     }
 
-    /// Records the duration in nanoseconds of the latest step.
-    mutating func charge(duration: UInt64, to network: UInt64) { lines[network]?.usedNanoseconds += duration }
+    /// Records the duration of the latest step.
+    mutating func charge(duration: UInt64, to network: UInt64) {
+        lines[network, default: Line(time: clock)].time += duration
+        // Without this advance, a flood of new networks would always be earlier than a network that has had a step.
+        clock += duration / UInt64(turns.count + 1)
+    }
 
     mutating func removeAll(where isRemoved: (Element) -> Bool) {
+        included.removeAll { isRemoved($0.element) }
         for index in lines.values.indices {
             lines.values[index].first.removeAll { isRemoved($0.element) }
             lines.values[index].further.removeAll { isRemoved($0.element) }
         }
-        places = Heap(lines.values.lazy.filter { !$0.isEmpty }.map(\.place))
+        turns = Heap(turns.unordered.filter { lines[$0.network]?.isEmpty == false })
     }
 
-    private mutating func lastPlace(inRound round: UInt64, for network: UInt64) -> Place {
-        placeCount += 1
-        return Place(round: round, number: placeCount, network: network)
+    private mutating func queueTurn(of network: UInt64, at time: UInt64) {
+        turnCount += 1
+        turns.insert(Turn(time: time, number: turnCount, network: network))
     }
 }
