@@ -17,7 +17,7 @@ import Testing
 
     init() throws {
         (poller, dialing) = try (Poller(), Poller())
-        client = HTTPClient(on: poller, dialer: Dialer(Dialer.Settings(), on: dialing), maxIdleCount: 100)
+        client = HTTPClient(on: poller, dialer: Dialer(Dialer.Settings(), on: dialing), maxIdleCount: 200)
     }
 
     private func stop() {
@@ -51,7 +51,7 @@ import Testing
 
     /// Returns a connection that has received a request.
     private func busyConnection() throws -> RawConnection {
-        listener.startListening()
+        listener.startListening(backlog: 128)
         try send()
         var connection: RawConnection?
         try wait(dials: true) {
@@ -74,39 +74,25 @@ import Testing
             return results.count == 101
         }
         #expect(Set(results) == ["204"])
-        // The dials are few, and their connections serve later requests.
-        #expect(client.connectionCount == 1 + HTTPConnectionPool.minDialCount)
-        var others: [RawConnection] = []
+        // The dials continue, and their connections serve later requests.
+        var waiting = [connection]
         try wait(dials: true) {
-            others += listener.accept(withinMilliseconds: 0).map { [$0] } ?? []
-            return others.count == HTTPConnectionPool.minDialCount
+            waiting += listener.accept(withinMilliseconds: 0).map { [$0] } ?? []
+            return waiting.count == 101
         }
-        try send(count: 1 + others.count)
-        var waiting = others + [connection]
+        try send(count: 101)
         try wait(dials: true) {
             waiting.removeAll { $0.message(withinMilliseconds: 0) != nil }
             return waiting.isEmpty
         }
+        #expect(client.connectionCount == 101)
     }
 
-    @Test func aSlowServerReceivesAllRequestsAtOnce() throws {
+    /// With fewer dials at a time, a distant leader would receive a burst of renewals too late.
+    @Test func eachWaitingRequestHasADial() throws {
         defer { stop() }
-        listener.startListening(backlog: 100)
         try send(count: 100)
-        var connections: [RawConnection] = []
-        try wait(dials: true) {
-            connections += listener.accept(withinMilliseconds: 0).map { [$0] } ?? []
-            return connections.count == 100
-        }
         #expect(client.connectionCount == 100)
-    }
-
-    /// The caller can then try the server's next URL.
-    @Test func failedDialsEndAllRequests() throws {
-        defer { stop() }
-        try send(count: 100)
-        try wait(dials: true) { !results.isEmpty }
-        #expect(results.count > 100 - HTTPConnectionPool.minDialCount)
         try wait(dials: true) { results.count == 100 }
         #expect(results.allSatisfy { $0.hasSuffix("connection refused") } && client.connectionCount == 0)
     }

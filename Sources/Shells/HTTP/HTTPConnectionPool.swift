@@ -6,7 +6,7 @@ internal import Primitives
 
 /// The connections of an `HTTPClient` to one endpoint, and the requests that wait for them.
 ///
-/// As in Go, a request takes the first connection that becomes free, whether it is new or has had a response. Slow
+/// As in Go, there is a dial for each waiting request, but a request takes the first connection that becomes free. Slow
 /// handshakes therefore delay no request while the open connections suffice.
 final class HTTPConnectionPool {
     private struct WaitingRequest {
@@ -15,10 +15,6 @@ final class HTTPConnectionPool {
         let promise: EventLoopPromise<HTTPClientResponse>
         let timeout: Scheduled<Void>
     }
-
-    /// Number of dials that are always permitted at a time. Each open connection above it permits another, so the pool
-    /// grows quickly, but a false server causes few costly handshakes.
-    static let minDialCount = 8
 
     let endpoint: HTTPEndpoint
     let client: HTTPClient
@@ -60,7 +56,7 @@ final class HTTPConnectionPool {
     }
 
     private func dialIfNeeded() {
-        guard dials.count < min(waiting.count, max(Self.minDialCount, connections.count - dials.count)) else { return }
+        guard dials.count < waiting.count else { return }
         let connection = HTTPClientConnection(in: self)
         dials[ObjectIdentifier(connection)] = responseCount
         open(connection)
