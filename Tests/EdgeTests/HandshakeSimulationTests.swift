@@ -5,10 +5,11 @@ import Testing
 
 /// Random attacks on the order of handshakes, in a model of an acceptor's thread. Times are in nanoseconds.
 @Suite struct HandshakeSimulationTests {
-    /// An endless series of connections with the same steps, from some of the hostile networks in turn.
+    /// A series of connections with the same steps, from some of the hostile networks in turn.
     private struct Attacker {
         let networks: [UInt64]
         let steps: [(isFirst: Bool, duration: UInt64)]
+        var maxStepCount = Int.max
         var stepCount = 0
 
         var network: UInt64 { networks[stepCount / steps.count % networks.count] }
@@ -81,7 +82,7 @@ import Testing
                 duration = attackers[index].step.duration
                 used.hostile += duration
                 attackers[index].stepCount += 1
-                append(index)
+                if attackers[index].stepCount < attackers[index].maxStepCount { append(index) }
             }
             now += duration
             queue.charge(duration: duration, now: now, hasBacklog: hasBacklog)
@@ -141,7 +142,11 @@ import Testing
             let kinds = [[true], [false], [true, false, false, false]][Int(seed % 3)]
             for _ in 0..<5 { acceptor.add(Attacker(networks: [network], steps: kinds.map { ($0, 500_000) })) }
         }
-        acceptor.run(for: random.next() % 1_000_000_000)
+        // Networks that leave after one costly step must have no lasting effect.
+        for network in 1000..<1000 + seed % 2 * 100 {
+            acceptor.add(Attacker(networks: [network], steps: [(true, 10_000_000)], maxStepCount: 1))
+        }
+        acceptor.run(for: seed % 2 * 7_000_000_000 + random.next() % 1_000_000_000)
         let before = acceptor.used.hostile
         #expect(acceptor.duration(ofBurst: 1) < 60_000_000_000 && acceptor.used.hostile - before < 300 * 4 * 500_000)
     }

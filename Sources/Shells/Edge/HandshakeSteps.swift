@@ -102,9 +102,11 @@ struct HandshakeSteps<Element> {
 
     /// Records the duration of the latest step.
     mutating func charge(duration: UInt64, to network: UInt64) {
-        lines[network, default: Line(time: clock)].time += duration
+        let time = (lines[network]?.time ?? clock) + duration
+        lines[network, default: Line()].time = time
         // Without this advance, a flood of new networks would always be earlier than a network that has had a step.
-        clock += duration / UInt64(turns.count + 1)
+        // The clock waits for networks that it has passed, because all new ones wait for them.
+        if time > clock { clock += duration / UInt64(turns.count + 1) }
     }
 
     mutating func removeAll(where isRemoved: (Element) -> Bool) {
