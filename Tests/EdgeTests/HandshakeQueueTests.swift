@@ -31,24 +31,24 @@ import Testing
         #expect(queue.next(now: 6 * ordinary) == 3 && queue.nextTime == nil)
     }
 
+    /// The steps without a backlog have not paused, and must not extend the first pause.
     @Test func aBacklogReceivesAsMuchTimeAsAnOrdinaryStep() {
-        var queue = HandshakeQueue<UInt64>()
-        for element in 1...UInt64(2) { queue.append(element, from: 1, isFirstStep: true) }
-        #expect(queue.next(now: 0) == 1)
-        queue.charge(duration: 1000, now: 1000, hasBacklog: true)
-        #expect(queue.next(now: 1999) == nil && queue.next(now: 2000) == 2)
+        var pause = BacklogPause()
+        for number in 1...UInt64(100) { pause.charge(duration: 1000, now: number * 1000) }
+        #expect(pause.end == 101_000)
+        pause.charge(duration: 100_000_000, now: 100_101_000)
+        #expect(pause.end == 100_101_000 + HandshakeQueue<Void>.ordinaryNanoseconds)
     }
 
     /// Cheap steps would otherwise cost a poll each, and receive most of the thread's time.
-    @Test func aLongPollDuringABacklogPermitsSeveralSteps() {
-        var queue = HandshakeQueue<UInt64>()
-        for _ in 0..<1000 { queue.append(20_000, from: 1, isFirstStep: true) }
-        var now: UInt64 = 3_000_000
-        while let duration = queue.next(now: now) {
-            now += duration
-            queue.charge(duration: duration, now: now, hasBacklog: true)
+    @Test(arguments: [(3, 6), (100, 110)] as [(UInt64, UInt64)])
+    func aLongPollDuringABacklogPermitsSeveralSteps(poll: UInt64, end: UInt64) {
+        var (pause, now) = (BacklogPause(), poll * 1_000_000)
+        while now >= pause.end {
+            now += 20_000
+            pause.charge(duration: 20_000, now: now)
         }
-        #expect(now == 6_020_000)
+        #expect(now == end * 1_000_000 + 20_000)
     }
 
     @Test func allNetworksPauseAfterASlowStepOfAKnownOne() {

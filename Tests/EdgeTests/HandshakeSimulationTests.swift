@@ -24,7 +24,9 @@ import Testing
     /// Polls and performs steps as `AcceptorLoop` and `Poller` do. The honest network is 0.
     private struct Acceptor {
         var queue = HandshakeQueue<Client>()
+        var backlogPause = BacklogPause()
         var attackers: [Attacker] = []
+        /// If true, the thread never sleeps, and `now` is also its CPU time.
         let hasBacklog: Bool
         /// Duration of the input of a poll.
         let inputDuration: UInt64
@@ -70,7 +72,7 @@ import Testing
                 queue.append(.honest(isFirst: false), from: 0, isFirstStep: false)
             }
             let deadline = now + 2_000_000
-            while now < deadline, let client = queue.next(now: now) { step(client) }
+            while now < deadline, !hasBacklog || now >= backlogPause.end, let client = queue.next(now: now) { step(client) }
         }
 
         private mutating func step(_ client: Client) {
@@ -85,7 +87,8 @@ import Testing
                 if attackers[index].stepCount < attackers[index].maxStepCount { append(index) }
             }
             now += duration
-            queue.charge(duration: duration, now: now, hasBacklog: hasBacklog)
+            queue.charge(duration: duration, now: now)
+            backlogPause.charge(duration: duration, now: now)
         }
 
         mutating func run(for duration: UInt64) {

@@ -60,6 +60,7 @@ final class AcceptorLoop {
     private var endedStepCount = 0
     /// The listeners whose latest batch has left connections waiting.
     private(set) var backlogs = Set<Int32>()
+    private var backlogPause = BacklogPause()
     private var isTurnQueued = false
     /// The timer for the end of a pause.
     private var pause: Poller.Timer?
@@ -193,11 +194,12 @@ final class AcceptorLoop {
         scheduleTurn()
     }
 
-    private func scheduleTurn() {
+    private func scheduleTurn(afterPoll: Bool = false) {
         guard let time = steps.nextTime, !isTurnQueued else { return }
         if let pause = pause.take() { poller.cancel(pause) }
-        guard time <= Poller.time() else {
-            pause = poller.schedule(at: time) { [self] isDue in
+        let now = Poller.time()
+        guard time <= now, !afterPoll else {
+            pause = poller.schedule(at: max(time, now)) { [self] isDue in
                 pause = nil
                 if isDue { scheduleTurn() }
             }
@@ -205,17 +207,21 @@ final class AcceptorLoop {
         }
         isTurnQueued = true
         poller.enqueue { [self] in
-            takeTurn()
+            let start = Self.cpuNanoseconds()
+            let yieldsToBacklog = !backlogs.isEmpty && start < backlogPause.end
+            if !yieldsToBacklog { takeTurn(start: start) }
             isTurnQueued = false
-            scheduleTurn()
+            scheduleTurn(afterPoll: yieldsToBacklog)
         }
     }
 
-    private func takeTurn() {
+    /// - Parameter start: The thread's current CPU time.
+    private func takeTurn(start: UInt64) {
         guard let arrival = steps.next(now: Poller.time()) else { return }
-        let start = Self.cpuNanoseconds()
         defer {
-            steps.charge(duration: Self.cpuNanoseconds() - start, now: Poller.time(), hasBacklog: !backlogs.isEmpty)
+            let end = Self.cpuNanoseconds()
+            steps.charge(duration: end - start, now: Poller.time())
+            backlogPause.charge(duration: end - start, now: end)
         }
         arrival.isQueued = false
         if arrival.state == .sniffing { return sniff(arrival) }

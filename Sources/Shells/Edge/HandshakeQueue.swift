@@ -43,13 +43,11 @@ struct HandshakeQueue<Element> {
     private var slowNetworks: Set<UInt64> = []
     /// The steps by the raw value of their rank.
     private var ranks = Rank.allCases.map { _ in Steps() }
-    /// The end of the pause of all ranks.
-    private var backlogPauseEnd: UInt64 = 0
     /// The origin of the latest step.
     private var latest = (rank: Rank.new, network: UInt64(0))
 
     /// The earliest time of the next step; nil if there is none.
-    var nextTime: UInt64? { ranks.lazy.map(\.nextTime).filter { $0 < .max }.min().map { max($0, backlogPauseEnd) } }
+    var nextTime: UInt64? { ranks.lazy.map(\.nextTime).filter { $0 < .max }.min() }
 
     /// Notes that a client in a network has proven its certificate.
     mutating func markKnown(_ network: UInt64) { Self.insert(network, into: &knownNetworks) }
@@ -75,7 +73,6 @@ struct HandshakeQueue<Element> {
 
     /// Removes the next step; nil if none is due. `charge` must follow the step.
     mutating func next(now: UInt64) -> Element? {
-        guard now >= backlogPauseEnd else { return nil }
         while let rank = nextRank(now: now), let step = ranks[rank.rawValue].waiting.next() {
             // A network can have queued many steps before its first slow one, or before its first proof. Moving a step
             // costs it no time, so all of them move in one turn.
@@ -98,27 +95,33 @@ struct HandshakeQueue<Element> {
 
     /// Records the latest step, which has just ended.
     ///
-    /// - Parameters:
-    ///   - duration: Its CPU time. A busy or suspended machine must not cause pauses.
-    ///   - hasBacklog: Whether connections wait in a listener's backlog.
-    mutating func charge(duration: UInt64, now: UInt64, hasBacklog: Bool = false) {
+    /// - Parameter duration: Its CPU time. A busy or suspended machine must not cause pauses.
+    mutating func charge(duration: UInt64, now: UInt64) {
         let (own, cost) = (latest.rank.rawValue, min(duration, Self.maxStepNanoseconds))
         ranks[own].waiting.charge(duration: cost, to: latest.network)
         // Without a debt, each short step of a lower rank would permit a long one.
         if ranks[own].credit > 0 { ranks[own].credit -= Int(cost) }
         for higher in 0..<own { ranks[higher].credit = min(0, ranks[higher].credit) + max(1, Int(cost)) }
-        let ordinary = min(cost, Self.ordinaryNanoseconds)
-        if hasBacklog { pauseForBacklog(after: ordinary, now: now) }
-        guard cost > ordinary else { return }
+        guard cost > Self.ordinaryNanoseconds else { return }
         Self.insert(latest.network, into: &slowNetworks)
         // The lower ranks must not fill the pause.
-        for index in own..<ranks.count { ranks[index].pauseEnd = max(ranks[index].pauseEnd, now + cost - ordinary) }
+        let pauseEnd = now + cost - Self.ordinaryNanoseconds
+        for index in own..<ranks.count { ranks[index].pauseEnd = max(ranks[index].pauseEnd, pauseEnd) }
     }
+}
 
-    /// Leaves half of the time to the backlog, which can contain a known peer. Each step is followed by a pause of its
-    /// duration. A pause ends only with a poll, which can take much longer, so that time counts towards later pauses.
-    private mutating func pauseForBacklog(after duration: UInt64, now: UInt64) {
-        backlogPauseEnd = max(backlogPauseEnd + duration, now - min(now, Self.ordinaryNanoseconds)) + duration
+/// Leaves half of an acceptor's time to the backlog of its listeners, which can contain a known peer.
+///
+/// Times are nanoseconds of the thread's CPU time. On a busy machine, a pause could otherwise end without a poll.
+struct BacklogPause {
+    /// The earliest time of the next step during a backlog.
+    private(set) var end: UInt64 = 0
+
+    /// Extends the pause by a step that has just ended. `HandshakeQueue` pauses for the excess of a slow one.
+    mutating func charge(duration: UInt64, now: UInt64) {
+        // A poll can take much longer than a pause, so some time without steps counts towards later pauses.
+        let limit = HandshakeQueue<Void>.ordinaryNanoseconds
+        end = max(min(end + duration, now), now - min(now, limit)) + min(duration, limit)
     }
 }
 
