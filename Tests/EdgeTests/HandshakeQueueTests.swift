@@ -222,6 +222,21 @@ import Testing
         #expect(try now - #require(start) <= 14 * 25_000_000)
     }
 
+    /// Each network has begun a handshake at no cost. The attacker continues one of them at a time.
+    @Test func savedFurtherStepsDoNotExcludeFirstOnes() {
+        var steps = HandshakeSteps<Void>()
+        for network in 1...UInt64(50) { steps.append(.init(element: (), network: network, isFirst: true)) }
+        while let step = steps.next() { steps.charge(duration: 1000, to: step.network) }
+        steps.append(.init(element: (), network: 0, isFirst: true))
+        let networks = (1...UInt64(4)).map { network in
+            steps.append(.init(element: (), network: network, isFirst: false))
+            let next = steps.next()?.network
+            steps.charge(duration: 5_000_000, to: next ?? 0)
+            return next
+        }
+        #expect(networks == [1, 2, 3, 0])
+    }
+
     @Test func aFloodOfNewNetworksExcludesNoOtherAndIsForgotten() throws {
         var steps = HandshakeSteps<Void>()
         var (nextNetwork, honestCount) = (UInt64(1), 0)

@@ -72,7 +72,9 @@ import Testing
                 queue.append(.honest(isFirst: false), from: 0, isFirstStep: false)
             }
             let deadline = now + 2_000_000
-            while now < deadline, !hasBacklog || now >= backlogPause.end, let client = queue.next(now: now) { step(client) }
+            while now < deadline, !hasBacklog || now >= backlogPause.end, let client = queue.next(now: now) {
+                step(client)
+            }
         }
 
         private mutating func step(_ client: Client) {

@@ -6,9 +6,9 @@ internal import Primitives
 /// 1996).
 ///
 /// Each network has a virtual time, which advances by the duration of its steps. The network with the earliest one has
-/// the next turn. A turn that begins a handshake includes a few further steps, which precede all other turns whenever
-/// they arrive. Handshakes in progress thus end before those of other networks begin, which could evict them. Times are
-/// in nanoseconds.
+/// the next turn. A turn that begins a handshake includes a few further steps, and as many of these can precede each
+/// turn. Handshakes in progress thus end before those of other networks begin, which could evict them. Times are in
+/// nanoseconds.
 struct HandshakeSteps<Element> {
     struct Step {
         let element: Element
@@ -33,7 +33,7 @@ struct HandshakeSteps<Element> {
         /// Number of turns since the latest first step.
         var furtherCount = 0
         /// Number of further steps that need no turn of their own.
-        var includedCount = 0
+        var allowance = 0
 
         var isEmpty: Bool { first.isEmpty && further.isEmpty }
 
@@ -42,7 +42,7 @@ struct HandshakeSteps<Element> {
                 furtherCount += 1
                 return further.popFirst()
             }
-            (furtherCount, includedCount) = (0, furtherCountPerFirst)
+            (furtherCount, allowance) = (0, furtherCountPerFirst)
             return first.popFirst()
         }
     }
@@ -57,6 +57,8 @@ struct HandshakeSteps<Element> {
     private var turnCount: UInt64 = 0
     /// The further steps of earlier turns.
     private var included = Deque<Step>()
+    /// Number of these steps since the latest turn.
+    private var includedCount = 0
     /// The virtual time at which an idle network begins.
     private var clock: UInt64 = 0
     /// Number of lines above which the unneeded ones are removed.
@@ -75,8 +77,8 @@ struct HandshakeSteps<Element> {
         var line = lines.removeValue(forKey: step.network) ?? Line()
         defer { lines[step.network] = line }
         if line.isEmpty { line.time = max(line.time, clock) }
-        if !step.isFirst, line.includedCount > 0 {
-            line.includedCount -= 1
+        if !step.isFirst, line.allowance > 0 {
+            line.allowance -= 1
             return included.append(step)
         }
         if line.isEmpty { queueTurn(of: step.network, at: line.time) }
@@ -85,7 +87,12 @@ struct HandshakeSteps<Element> {
 
     /// Removes the next step; nil if there is none. If it is performed, `charge` must follow.
     mutating func next() -> Step? {
-        if let step = included.popFirst() { return step }
+        // Many networks can have saved their included steps.
+        if turns.isEmpty || includedCount < Self.furtherCountPerFirst, let step = included.popFirst() {
+            includedCount += 1
+            return step
+        }
+        includedCount = 0
         while let turn = turns.popMin() {
             guard let time = lines[turn.network]?.time else { unreachable("a turn has a line") }
             guard time == turn.time else {
