@@ -48,6 +48,25 @@ def test_a_silent_name_server_only_delays_a_peer(tmp_path: Path) -> None:
                     assert b" 200 " in peer.recv(100)
 
 
+def test_a_lost_query_is_repeated_before_its_timeout(tmp_path: Path) -> None:
+    """All connections of a peer wait for the same lookup, so its forwarded renewals would be too late. In etcd, each has its own."""
+    certificates = Certificates(str(tmp_path))
+    flags = ["--peer-client-cert-auth", "--peer-trusted-ca-file", certificates.authority.certificate]
+    tls = certificates.context(pair=certificates.authority.issue("peer", hosts="DNS:*.test"))
+    with system_file("/etc/resolv.conf", "nameserver 127.0.0.9\noptions timeout:30 attempts:1\n"), socket.socket(type=socket.SOCK_DGRAM) as name_socket:
+        name_socket.bind(("127.0.0.9", 53))
+        name_socket.settimeout(20)
+        with system_file("/etc/hosts", "127.0.0.1 localhost\n"), SecureServer(certificates, flags) as server:
+            host, port = server.peer.split(":")
+            with tls.wrap_socket(socket.create_connection((host, int(port)), 60, ("127.0.0.7", 0)), server_hostname=host) as peer:
+                peer.sendall(b"GET /version HTTP/1.0\r\n\r\n")
+                query, source = name_socket.recvfrom(512)
+                assert name_socket.recvfrom(512) == (query, source)
+                question, name = query[12:query.index(0, 12) + 5], b"\4peer\4test\0"
+                name_socket.sendto(query[:2] + b"\x81\x80\0\1\0\1\0\0\0\0" + question + question + bytes([0, 0, 0, 0, 0, len(name)]) + name, source)
+                assert b" 200 " in peer.recv(100)
+
+
 def test_a_long_list_of_hosts() -> None:
     """Block lists have 500,000 lines."""
     server = Server()

@@ -13,10 +13,10 @@ struct NameSockets: NameTransport {
             for index in queries.indices {
                 advance(&queries[index], &sockets[index], now: now, timeoutSeconds: timeoutSeconds)
             }
-            guard let deadline = sockets.compactMap(\.self?.deadline).min() else { return }
+            guard let wakeTime = sockets.compactMap(\.self?.wakeTime).min() else { return }
             var requests = sockets.compactMap(\.self?.pollRequest)
             // An interrupted wait only repeats the loop.
-            _ = unsafe poll(&requests, nfds_t(requests.count), Int32((deadline - now) / 1_000_000 + 1))
+            _ = unsafe poll(&requests, nfds_t(requests.count), Int32((wakeTime - now) / 1_000_000 + 1))
         }
     }
 
@@ -25,8 +25,7 @@ struct NameSockets: NameTransport {
         while let exchange = query.exchange {
             do {
                 if socket == nil {
-                    socket = try NameSocket(
-                        exchange, deadline: now + UInt64(timeoutSeconds) * 1_000_000_000)
+                    socket = try NameSocket(exchange, deadline: now + UInt64(timeoutSeconds) * 1_000_000_000)
                 }
                 guard let message = try socket?.transfer(now: now), query.receive(message) else { return }
             } catch {
@@ -41,29 +40,42 @@ struct NameSockets: NameTransport {
 private final class NameSocket {
     /// Length in bytes of the number that precedes a message over TCP (RFC 1035, section 4.2.2).
     private static let prefixByteCount = 2
+    /// Time in nanoseconds after which a datagram is sent again. Many connections can wait for one lookup
+    /// (`SharedLookups`), and a single loss must not delay them all until the timeout.
+    private static let repetitionNanoseconds: UInt64 = 1_000_000_000
 
     /// The end of the exchange, in nanoseconds of the monotonic clock.
-    let deadline: UInt64
+    private let deadline: UInt64
     private let descriptor: Int32
     private let usesTCP: Bool
-    private var unsent: Bytes
+    private let request: Bytes
+    /// The time at which the request is due, for the first time or again.
+    private var sendTime: UInt64 = 0
+    private var unsent: Bytes = []
     private var received: Bytes = []
 
     init(_ exchange: Query.Exchange, deadline: UInt64) throws(LookupError.Reason) {
         let count = exchange.request.count
         usesTCP = exchange.usesTCP
-        unsent = (usesTCP ? [UInt8(count >> 8), UInt8(count & 0xFF)] : []) + exchange.request
+        request = (usesTCP ? [UInt8(count >> 8), UInt8(count & 0xFF)] : []) + exchange.request
         self.deadline = deadline
         descriptor = try HostAddress.connect(to: exchange.server, port: 53, usesTCP: usesTCP)
     }
 
     deinit { close(descriptor) }
 
+    /// The time of the next transfer without an event. It follows the latest transfer.
+    var wakeTime: UInt64 { min(sendTime, deadline) }
+
     var pollRequest: pollfd { pollfd(fd: descriptor, events: Int16(unsent.isEmpty ? POLLIN : POLLOUT), revents: 0) }
 
     /// Sends or receives once. Returns a complete message from the server, if there is one.
     func transfer(now: UInt64) throws(LookupError.Reason) -> Bytes? {
         guard now < deadline else { throw .timeout }
+        if now >= sendTime {
+            unsent = request
+            sendTime = usesTCP ? .max : now + Self.repetitionNanoseconds
+        }
         guard unsent.isEmpty else {
             unsent.removeFirst(try Self.count(unsafe send(descriptor, unsent, unsent.count, Int32(MSG_NOSIGNAL))) ?? 0)
             return nil
