@@ -222,19 +222,31 @@ import Testing
         #expect(try now - #require(start) <= 14 * 25_000_000)
     }
 
-    /// Each network has begun a handshake at no cost. The attacker continues one of them at a time.
-    @Test func savedFurtherStepsDoNotExcludeFirstOnes() {
+    /// Each of 400 networks has begun a handshake at no cost, and the attacker continues one of them at a time. Some
+    /// other networks have endless cheap steps.
+    @Test(arguments: [0, 4] as [UInt64], [0, 100]) func savedFurtherStepsDoNotExcludeFirstOnes(
+        cheapCount: UInt64, earlierCount: Int
+    ) throws {
         var steps = HandshakeSteps<Void>()
-        for network in 1...UInt64(50) { steps.append(.init(element: (), network: network, isFirst: true)) }
-        while let step = steps.next() { steps.charge(duration: 1000, to: step.network) }
-        steps.append(.init(element: (), network: 0, isFirst: true))
-        let networks = (1...UInt64(4)).map { network in
-            steps.append(.init(element: (), network: network, isFirst: false))
-            let next = steps.next()?.network
-            steps.charge(duration: 5_000_000, to: next ?? 0)
-            return next
+        func append(_ network: UInt64, isFirst: Bool) {
+            steps.append(.init(element: (), network: network, isFirst: isFirst))
         }
-        #expect(networks == [1, 2, 3, 0])
+        for network in 100..<UInt64(500) { append(network, isFirst: true) }
+        while let step = steps.next() { steps.charge(duration: 30_000, to: step.network) }
+        for network in 1..<1 + cheapCount { for _ in 0..<4 { append(network, isFirst: true) } }
+        append(100, isFirst: false)
+        var (costlyCount, hasArrived) = (0, false)
+        while costlyCount < 399 {
+            if costlyCount == earlierCount, !hasArrived { append(0, isFirst: true) }
+            hasArrived = costlyCount >= earlierCount
+            let step = steps.next()
+            let network = try #require(step).network
+            if network == 0 { break }
+            steps.charge(duration: network < 100 ? 30_000 : 5_000_000, to: network)
+            if network >= 100 { costlyCount += 1 }
+            append(network < 100 ? network : network + 1, isFirst: network < 100)
+        }
+        #expect(costlyCount - earlierCount <= 5)
     }
 
     @Test func aFloodOfNewNetworksExcludesNoOtherAndIsForgotten() throws {

@@ -2,13 +2,14 @@ internal import DequeModule
 internal import HeapModule
 internal import Primitives
 
-/// Waiting steps of handshakes, whose networks share the time equally (start-time fair queueing; Goyal, Vin and Cheng,
-/// 1996).
+/// Waiting steps of handshakes, whose networks share the time equally (self-clocked fair queueing; Golestani, 1994).
 ///
 /// Each network has a virtual time, which advances by the duration of its steps. The network with the earliest one has
-/// the next turn. A turn that begins a handshake includes a few further steps, and as many of these can precede each
-/// turn. Handshakes in progress thus end before those of other networks begin, which could evict them. Times are in
-/// nanoseconds.
+/// the next turn. A turn that begins a handshake includes a few further steps, which receive most of the time.
+/// Handshakes in progress thus end before those of other networks begin, which could evict them.
+///
+/// No waiting network is behind the clock, so the delay of a new one depends only on the networks that wait with it.
+/// Times are in nanoseconds.
 struct HandshakeSteps<Element> {
     struct Step {
         let element: Element
@@ -50,6 +51,11 @@ struct HandshakeSteps<Element> {
     /// Number of further steps that a first one includes, and of those that precede the network's next first one. An
     /// ordinary handshake needs one or two.
     private static var furtherCountPerFirst: Int { 3 }
+    /// Time of the included steps in relation to that of the turns.
+    private static var includedFactor: Int { 4 }
+    /// Distance from the clock at which an idle network begins, about an ordinary step. Without it, a flood of new
+    /// networks would stop the clock, and always be earlier than a network that has had a step.
+    private static var entryNanoseconds: UInt64 { 1_000_000 }
 
     private var lines: [UInt64: Line] = [:]
     /// One turn for each line that is not empty.
@@ -57,9 +63,11 @@ struct HandshakeSteps<Element> {
     private var turnCount: UInt64 = 0
     /// The further steps of earlier turns.
     private var included = Deque<Step>()
-    /// Number of these steps since the latest turn.
-    private var includedCount = 0
-    /// The virtual time at which an idle network begins.
+    /// Time that they may use before the next turn; negative if they have used more. Many networks can have saved such
+    /// steps.
+    private var credit = 0
+    private var isLatestIncluded = false
+    /// The virtual time of the latest turn.
     private var clock: UInt64 = 0
     /// Number of lines above which the unneeded ones are removed.
     private var cleaningCount = 0
@@ -76,30 +84,29 @@ struct HandshakeSteps<Element> {
         }
         var line = lines.removeValue(forKey: step.network) ?? Line()
         defer { lines[step.network] = line }
-        if line.isEmpty { line.time = max(line.time, clock) }
         if !step.isFirst, line.allowance > 0 {
             line.allowance -= 1
             return included.append(step)
         }
-        if line.isEmpty { queueTurn(of: step.network, at: line.time) }
+        if line.isEmpty {
+            line.time = max(line.time, clock + Self.entryNanoseconds)
+            queueTurn(of: step.network, at: line.time)
+        }
         if step.isFirst { line.first.append(step) } else { line.further.append(step) }
     }
 
     /// Removes the next step; nil if there is none. If it is performed, `charge` must follow.
     mutating func next() -> Step? {
-        // Many networks can have saved their included steps.
-        if turns.isEmpty || includedCount < Self.furtherCountPerFirst, let step = included.popFirst() {
-            includedCount += 1
-            return step
-        }
-        includedCount = 0
+        isLatestIncluded = !included.isEmpty && (credit > 0 || turns.isEmpty)
+        if isLatestIncluded { return included.popFirst() }
         while let turn = turns.popMin() {
             guard let time = lines[turn.network]?.time else { unreachable("a turn has a line") }
             guard time == turn.time else {
                 queueTurn(of: turn.network, at: time)
                 continue
             }
-            clock = max(clock, time)
+            assertAlways(time >= clock, "no waiting network is behind the clock")
+            clock = time
             let step = lines[turn.network]?.next()
             if lines[turn.network]?.isEmpty == false { queueTurn(of: turn.network, at: time) }
             return step
@@ -109,11 +116,13 @@ struct HandshakeSteps<Element> {
 
     /// Records the duration of the latest step.
     mutating func charge(duration: UInt64, to network: UInt64) {
-        let time = (lines[network]?.time ?? clock) + duration
-        lines[network, default: Line()].time = time
-        // Without this advance, a flood of new networks would always be earlier than a network that has had a step.
-        // The clock waits for networks that it has passed, because all new ones wait for them.
-        if time > clock { clock += duration / UInt64(turns.count + 1) }
+        let start = max(lines[network]?.time ?? 0, clock)
+        lines[network, default: Line()].time = start + duration
+        if !isLatestIncluded {
+            credit = min(0, credit) + Self.includedFactor * Int(duration)
+        } else if credit > 0 {
+            credit -= Int(duration)
+        }
     }
 
     mutating func removeAll(where isRemoved: (Element) -> Bool) {
