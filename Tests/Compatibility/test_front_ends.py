@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from support.capacity import WITH_LITTLE_MEMORY
 from support.messages import decode, encode
 from support.servers import Server, wait_until
 
@@ -40,6 +41,16 @@ def test_all_connections_see_one_history():
         assert 0 < server.metric("martlet_core_locked_seconds_total") < server.cpu_seconds()
         assert wait_until(lambda: server.metric("etcd_debugging_mvcc_watch_stream_total") == 0)
         assert server.stop() == 0
+
+
+@pytest.mark.parametrize(("megabytes", "count"), [(10, 4), (30, 2)])
+def test_each_front_end_has_memory_for_the_longest_request(megabytes, count, monkeypatch):
+    monkeypatch.setenv("MARTLET_FRONT_ENDS", "16")
+    server = Server(flags=[f"--max-request-bytes={megabytes << 20}"])
+    server.command[:0] = WITH_LITTLE_MEMORY
+    with server, server.client() as client:
+        client.call("KV/Put", key=b"k", value=bytes((megabytes << 20) - 1000))
+        assert server.metric("martlet_grpc_front_ends") == count
 
 
 @pytest.mark.parametrize("file", ["test_watch_guarantees.py", "test_common_names.py", "test_lock_election.py", "test_large_data.py"])

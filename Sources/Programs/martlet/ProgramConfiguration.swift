@@ -121,7 +121,10 @@ extension ProgramConfiguration {
             return Int(flags.unsigned(flag))
         }
         let frontEndCount = try number("grpc-front-ends", max: 64)
-        server.frontEndCount = max(1, frontEndCount)
+        server.frontEndCount = max(1, min(frontEndCount, server.maxFrontEndCount))
+        if server.frontEndCount < frontEndCount {
+            notes.append(Note("the memory suffices for fewer front ends", ["front-ends": "\(server.frontEndCount)"]))
+        }
         let capacity = try number("overload-capacity-bytes")
         server.services.capacityByteCount = capacity > 0 ? capacity : .max
         // Admitted writes must fit.

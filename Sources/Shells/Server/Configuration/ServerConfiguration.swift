@@ -101,6 +101,15 @@ public struct ServerConfiguration: Sendable {
     /// the system needs 0.1 s per gigabyte to take back a free heap. Longer requests raise it.
     private static let maxFrontEndByteCount = 2 << 30
 
+    /// Minimum budget in bytes of one of several front ends. It permits a connection with 3,000 streams.
+    private static let minFrontEndByteCount = 32 << 20
+
+    /// The number of front ends for which the memory suffices. They divide the budget of the connections, and each
+    /// needs room for the longest request.
+    public var maxFrontEndCount: Int {
+        max(1, grpc.maxRequestByteCount / max(Self.minFrontEndByteCount, 2 * grpc.http2.maxMessageByteCount))
+    }
+
     /// Settings of each gRPC server.
     var frontEnd: GRPCServerSettings {
         var settings = grpc
