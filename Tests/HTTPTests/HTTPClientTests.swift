@@ -40,9 +40,9 @@ import Testing
         }
     }
 
-    private func wait(dials: Bool, until isDone: () -> Bool) throws {
+    private func wait(dials: Bool, until isDone: () throws -> Bool) throws {
         let deadline = Poller.time() + 20_000_000_000
-        while !isDone() {
+        while try !isDone() {
             try #require(Poller.time() < deadline, "results: \(results)")
             if dials { dialing.poll(timeoutNanoseconds: 0) }
             poller.poll(timeoutNanoseconds: 1_000_000)
@@ -97,20 +97,33 @@ import Testing
         #expect(results.allSatisfy { $0.hasSuffix("connection refused") } && client.connectionCount == 0)
     }
 
-    @Test func failedDialsEndNoRequestsOfAServerThatResponds() throws {
+    /// The caller can then try the server's next URL, instead of waiting for one connection.
+    @Test func failedDialsEndRequestsAlthoughTheServerResponds() throws {
         defer { stop() }
         let connection = try busyConnection()
         listener.stopListening()
-        try send(count: 20)
+        try send(count: 100)
         // A dial starts in one poll, and fails in a later one.
-        for count in 1...21 {
+        try wait(dials: true) {
+            let count = results.count
             respond(connection)
             try wait(dials: false) {
-                results.count >= count && (count == 21 || connection.message(withinMilliseconds: 0) != nil)
+                results.count > count && (results.count == 101 || connection.message(withinMilliseconds: 0) != nil)
             }
-            dialing.poll(timeoutNanoseconds: 0)
+            return results.count == 101
         }
-        #expect(Set(results) == ["204"])
+        #expect(results.count { $0.hasSuffix("connection refused") } > 0)
+    }
+
+    @Test func aFailedDialEndsNoLaterRequest() throws {
+        defer { stop() }
+        try send(timeoutMilliseconds: 1)
+        try wait(dials: false) { results.count == 1 }
+        try send()
+        #expect(client.connectionCount == 1)
+        // A dial starts in one poll, fails in the next, and its successor starts there.
+        for _ in 0..<2 { dialing.poll(timeoutNanoseconds: 1_000_000_000) }
+        #expect(results == ["i/o timeout"] && client.connectionCount == 1)
     }
 
     @Test func waitingRequestsEndWithTheirTimeoutsOrWithTheClient() throws {

@@ -22,12 +22,11 @@ final class HTTPConnectionPool {
     private(set) var connections: Set<ObjectIdentifier> = []
     /// The idle connections, the most recently used last.
     private(set) var idle: [HTTPClientConnection] = []
-    /// The connecting connections without a request, each with `responseCount` at its start.
+    /// The connecting connections without a request, each with `requestCount` at its start.
     private var dials: [ObjectIdentifier: UInt64] = [:]
     /// Empty while a connection is idle.
     private var waiting = Deque<WaitingRequest>()
     private var requestCount: UInt64 = 0
-    private var responseCount: UInt64 = 0
 
     init(to endpoint: HTTPEndpoint, client: HTTPClient) {
         self.endpoint = endpoint
@@ -58,7 +57,7 @@ final class HTTPConnectionPool {
     private func dialIfNeeded() {
         guard dials.count < waiting.count else { return }
         let connection = HTTPClientConnection(in: self)
-        dials[ObjectIdentifier(connection)] = responseCount
+        dials[ObjectIdentifier(connection)] = requestCount
         open(connection)
     }
 
@@ -71,9 +70,8 @@ final class HTTPConnectionPool {
 
     /// Gives a request to a connection that has opened or has received a response. Otherwise keeps or closes it.
     func release(_ connection: HTTPClientConnection) {
-        if dials.removeValue(forKey: ObjectIdentifier(connection)) == nil { responseCount += 1 }
-        if let next = waiting.popFirst() {
-            next.timeout.cancel()
+        dials[ObjectIdentifier(connection)] = nil
+        if let next = nextRequest() {
             connection.send(next.request, next.promise)
             dialIfNeeded()
         } else if idle.count < client.maxIdleCount, !client.isStopped {
@@ -84,33 +82,30 @@ final class HTTPConnectionPool {
         }
     }
 
-    /// Forgets a connection. After a failed dial, the requests that no other dial would serve fail with its error,
-    /// unless the server has responded meanwhile.
+    /// Forgets a connection. A failed dial ends the oldest request, if that was already waiting at its start.
     func remove(_ connection: HTTPClientConnection, error: any Error) {
         connections.remove(ObjectIdentifier(connection))
         idle.removeAll { $0 === connection }
-        let isSilent = dials.removeValue(forKey: ObjectIdentifier(connection)) == responseCount
-        var failed: [WaitingRequest] = []
+        let lastNumber = dials.removeValue(forKey: ObjectIdentifier(connection)) ?? 0
+        var failed: WaitingRequest?
         if case NetworkError.dial(_, .descriptorsReserved) = error {
             if connections.isEmpty { dialIfNeeded() }
             client.releaseDescriptors()
         } else {
-            if isSilent { failed = takeWaiting(max(0, waiting.count - dials.count)) }
+            if let oldest = waiting.first, oldest.number <= lastNumber { failed = nextRequest() }
             dialIfNeeded()
         }
         if connections.isEmpty { client.forget(self) }
-        for request in failed { request.promise.fail(error) }
+        failed?.promise.fail(error)
     }
 
     /// Fails the waiting requests.
     func stop() {
-        for request in takeWaiting(waiting.count) { request.promise.fail(HTTPClientError.closed) }
+        while let request = nextRequest() { request.promise.fail(HTTPClientError.closed) }
     }
 
-    private func takeWaiting(_ count: Int) -> [WaitingRequest] {
-        let requests = Array(waiting.prefix(count))
-        waiting.removeFirst(count)
-        for request in requests { request.timeout.cancel() }
-        return requests
+    private func nextRequest() -> WaitingRequest? {
+        waiting.first?.timeout.cancel()
+        return waiting.popFirst()
     }
 }
