@@ -249,6 +249,26 @@ import Testing
         #expect(costlyCount - earlierCount <= 5)
     }
 
+    /// Each cheap first step of network 1 is followed by three costly further ones.
+    @Test func aNetworkCannotQueueManyIncludedSteps() throws {
+        var steps = HandshakeSteps<Void>()
+        for _ in 0..<3000 { steps.append(.init(element: (), network: 1, isFirst: true)) }
+        var (costlyCount, honestCount) = (0, 0)
+        while honestCount < 2 {
+            let next = steps.next()
+            let step = try #require(next)
+            steps.charge(duration: step.isFirst ? 50_000 : 5_000_000, to: step.network)
+            if step.network == 0 { honestCount += 1 } else if !step.isFirst { costlyCount += 1 }
+            for _ in 0..<(step.isFirst ? 3 : 0) {
+                steps.append(.init(element: (), network: step.network, isFirst: false))
+            }
+            if step.network == 1, !step.isFirst, costlyCount == 100 {
+                steps.append(.init(element: (), network: 0, isFirst: true))
+            }
+        }
+        #expect(costlyCount <= 104)
+    }
+
     @Test func aFloodOfNewNetworksExcludesNoOtherAndIsForgotten() throws {
         var steps = HandshakeSteps<Void>()
         var (nextNetwork, honestCount) = (UInt64(1), 0)

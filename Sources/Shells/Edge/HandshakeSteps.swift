@@ -61,8 +61,9 @@ struct HandshakeSteps<Element> {
     /// One turn for each line that is not empty.
     private var turns = Heap<Turn>()
     private var turnCount: UInt64 = 0
-    /// The further steps of earlier turns.
+    /// The further steps of earlier turns, and their networks. Each has at most one, because this queue is not fair.
     private var included = Deque<Step>()
+    private var includedNetworks: Set<UInt64> = []
     /// Time that they may use before the next turn; negative if they have used more. Many networks can have saved such
     /// steps.
     private var credit = 0
@@ -84,7 +85,7 @@ struct HandshakeSteps<Element> {
         }
         var line = lines.removeValue(forKey: step.network) ?? Line()
         defer { lines[step.network] = line }
-        if !step.isFirst, line.allowance > 0 {
+        if !step.isFirst, line.allowance > 0, includedNetworks.insert(step.network).inserted {
             line.allowance -= 1
             return included.append(step)
         }
@@ -98,7 +99,10 @@ struct HandshakeSteps<Element> {
     /// Removes the next step; nil if there is none. If it is performed, `charge` must follow.
     mutating func next() -> Step? {
         isLatestIncluded = !included.isEmpty && (credit > 0 || turns.isEmpty)
-        if isLatestIncluded { return included.popFirst() }
+        if isLatestIncluded {
+            includedNetworks.remove(included[0].network)
+            return included.removeFirst()
+        }
         while let turn = turns.popMin() {
             guard let time = lines[turn.network]?.time else { unreachable("a turn has a line") }
             guard time == turn.time else {
@@ -127,6 +131,7 @@ struct HandshakeSteps<Element> {
 
     mutating func removeAll(where isRemoved: (Element) -> Bool) {
         included.removeAll { isRemoved($0.element) }
+        includedNetworks = Set(included.lazy.map(\.network))
         for index in lines.values.indices {
             lines.values[index].first.removeAll { isRemoved($0.element) }
             lines.values[index].further.removeAll { isRemoved($0.element) }
