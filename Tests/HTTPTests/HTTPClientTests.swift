@@ -7,7 +7,7 @@ import Testing
 
 @testable import HTTP
 
-/// The assignment of requests to connections. The dialer has its own poller, so dials advance only if a test polls it.
+/// Tests how requests are assigned to connections. Dials advance only when a test polls `dialing`.
 @Suite final class HTTPClientTests {
     private let (poller, dialing): (Poller, Poller)
     private let client: HTTPClient

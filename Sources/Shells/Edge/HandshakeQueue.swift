@@ -36,7 +36,7 @@ struct HandshakeQueue<Element> {
     /// acceptor can accept and read the connections that have arrived meanwhile.
     static var ordinaryNanoseconds: UInt64 { 10_000_000 }
 
-    /// The longest step that a client can cause. A longer one has read changed files, which nobody needs to repay.
+    /// Maximum charge for a step. A client cannot cause a longer step, but the reading of changed files can.
     private static var maxStepNanoseconds: UInt64 { 300_000_000 }
 
     private var knownNetworks: Set<UInt64> = []

@@ -48,8 +48,8 @@ struct HandshakeSteps<Element> {
         }
     }
 
-    /// Number of further steps that a first one includes, and of those that precede the network's next first one. An
-    /// ordinary handshake needs one or two.
+    /// Number of further steps that a first step includes. As many turns can precede the network's next first step.
+    /// An ordinary handshake needs one or two further steps.
     private static var furtherCountPerFirst: Int { 3 }
     /// Time of the included steps in relation to that of the turns.
     private static var includedFactor: Int { 4 }
