@@ -74,3 +74,22 @@ def test_forwarded_renewals_leave_descriptors_for_files() -> None:
                 renew(leader, client, 700, 2)
                 count = descriptor_count(follower)
                 check(f"with the leader {leader.name}, 100 descriptors remain", 100 < count <= FEW_DESCRIPTORS - 100, count)
+
+
+def test_renewals_do_not_wait_for_a_frozen_leader() -> None:
+    """They would keep the descriptors that the next leader's renewals need. In etcd, they end with the request timeout."""
+    with contextlib.closing(Cluster(["martlet"] * 3, Settings(heartbeat=100, election=1000))) as cluster:
+        leader, *followers = cluster.members
+        for follower in followers:
+            follower.location = follower.location._replace(prefix=WITH_FEW_DESCRIPTORS)
+        cluster.start()
+        cluster.move_leader(leader)
+        cluster.call("Lease/LeaseGrant", ID=1, TTL=600)
+        with HTTP2Client(followers[0].endpoint) as first, HTTP2Client(followers[1].endpoint) as second:
+            block, body = headers(first.grpc_fields("Lease/LeaseKeepAlive")), message(b"\x08\x01")
+            leader.pause()
+            streams = [(client, client.open(block, body, ends=True)) for client in (first, second) for _ in range(700)]
+            for client in (first, second):
+                client.flush()
+            responses = [response for client, stream in streams for response in client.finish(stream).messages("Lease/LeaseKeepAlive")]
+        check("the next leader serves all renewals", [response.get("TTL") for response in responses] == [600] * len(streams), len(responses))

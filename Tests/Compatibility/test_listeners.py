@@ -15,7 +15,7 @@ from support.capacity import FEW_DESCRIPTORS, OPENINGS, PATIENCE, WITH_FEW_DESCR
 from support.certificates import Authority
 from support.checks import check, note
 from support.cluster import Cluster, Location, Member, Settings, command_line
-from support.http2 import WINDOW_UPDATE, frame, headers, message
+from support.http2 import WINDOW_UPDATE, frame
 from support.http2_client import HTTP2Client
 from support.http_client import HTTPClient
 from support.names import name_server, system_file

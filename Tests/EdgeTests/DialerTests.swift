@@ -123,6 +123,19 @@ import Testing
         #expect(throws: NetworkError.closed) { try results.take().get() }
     }
 
+    @Test(arguments: [false, true]) func aCancelledDialClosesItsConnection(hasStarted: Bool) throws {
+        let (listener, poller) = (RawListener(), try Poller())
+        defer { poller.close() }
+        let results = Mailbox<Result<Connection, NetworkError>>()
+        let dialer = Dialer(.patient(try TestTLS(.client)), on: poller)
+        let cancel = dialer.connect(to: try endpoint("https://127.0.0.1:\(listener.port)")) { results.put($0) }
+        if hasStarted { poller.poll(timeoutNanoseconds: 0) }
+        for _ in 0..<2 { cancel() }
+        try poller.run { !results.isEmpty }
+        #expect(throws: NetworkError.closed) { try results.take().get() }
+        #expect(results.isEmpty && listener.accept()?.isClosedAtLast() == true)
+    }
+
     @Test func closingThePollerCompletesEveryDial() throws {
         let (listener, thread) = (RawListener(), try PollerThread(name: "test"))
         let dialer = Dialer(.patient(try TestTLS(.client)), on: thread.poller)

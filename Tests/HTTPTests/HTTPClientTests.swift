@@ -10,7 +10,7 @@ import Testing
 /// Tests how requests are assigned to connections. Dials advance only when a test polls `dialing`.
 @Suite final class HTTPClientTests {
     private let (poller, dialing): (Poller, Poller)
-    private let client: HTTPClient
+    private var client: HTTPClient
     private let listener = RawListener(isListening: false)
     /// The status or the error of each ended request.
     private var results: [String] = []
@@ -20,23 +20,31 @@ import Testing
         client = HTTPClient(on: poller, dialer: Dialer(Dialer.Settings(), on: dialing), maxIdleCount: 200)
     }
 
+    /// Leaves descriptors only for the guaranteed connections.
+    private func limitDescriptors() {
+        var settings = Dialer.Settings()
+        settings.descriptorLimit = 1
+        client = HTTPClient(on: poller, dialer: Dialer(settings, on: dialing), maxIdleCount: 200)
+    }
+
     private func stop() {
         client.stop()
         dialing.close()
         poller.close()
     }
 
-    private func send(count: Int = 1, timeoutMilliseconds: Int64 = 60_000) throws {
+    private func send(count: Int = 1, timeoutMilliseconds: Int64 = 60_000, tag: UInt64? = nil) throws {
         let endpoint = try #require(HTTPEndpoint(Bytes(text: "http://127.0.0.1:\(listener.port)")))
         poller.adopt()
+        var request = HTTPClientRequest(path: "/", timeoutMilliseconds: timeoutMilliseconds)
+        request.tag = tag
         for _ in 0..<count {
-            client.send(HTTPClientRequest(path: "/", timeoutMilliseconds: timeoutMilliseconds), to: endpoint)
-                .assumeIsolated().whenComplete { [self] result in
-                    switch result {
-                    case .success(let response): results.append("\(response.status)")
-                    case .failure(let error): results.append(HTTPClient.describe(error))
-                    }
+            client.send(request, to: endpoint).assumeIsolated().whenComplete { [self] result in
+                switch result {
+                case .success(let response): results.append("\(response.status)")
+                case .failure(let error): results.append(HTTPClient.describe(error))
                 }
+            }
         }
     }
 
@@ -62,6 +70,17 @@ import Testing
     }
 
     private func respond(_ connection: RawConnection) { connection.write("HTTP/1.1 204 No Content\r\n\r\n") }
+
+    /// Responds to all requests on new connections, and returns these.
+    private func serve(untilResultCount count: Int) throws -> [RawConnection] {
+        var connections: [RawConnection] = []
+        try wait(dials: true) {
+            connections += listener.accept(withinMilliseconds: 0).map { [$0] } ?? []
+            for connection in connections where connection.message(withinMilliseconds: 0) != nil { respond(connection) }
+            return results.count == count
+        }
+        return connections
+    }
 
     /// A flood of the leader's port would otherwise let the leases of forwarded renewals expire.
     @Test func requestsDoNotWaitForSlowDials() throws {
@@ -113,6 +132,44 @@ import Testing
             return results.count == 101
         }
         #expect(results.count { $0.hasSuffix("connection refused") } > 0)
+    }
+
+    /// New dials would keep the descriptors from the server's next URL.
+    @Test func aFailedDialEndsTheRequestsWithoutADescriptor() throws {
+        defer { stop() }
+        limitDescriptors()
+        // The system ignores all dials but the first.
+        listener.startListening(backlog: 0)
+        try send(count: 100)
+        try wait(dials: true) { !results.isEmpty }
+        #expect(results.count > 100 - DescriptorBudget.guaranteedOutgoingCount)
+        try wait(dials: true) { client.connectionCount == 1 }
+        #expect(results.count == 99)
+    }
+
+    @Test func requestsWithoutADescriptorShareTheConnections() throws {
+        defer { stop() }
+        limitDescriptors()
+        listener.startListening(backlog: 128)
+        try send(count: 100)
+        let connections = try serve(untilResultCount: 100)
+        #expect(Set(results) == ["204"] && connections.count <= DescriptorBudget.guaranteedOutgoingCount)
+    }
+
+    @Test func cancelledRequestsFreeTheirConnectionsAndDials() throws {
+        defer { stop() }
+        let connection = try busyConnection()
+        try send(count: 10, tag: 1)
+        // A cancelled request on a reused connection must not be sent again.
+        respond(connection)
+        try wait(dials: false) { connection.message(withinMilliseconds: 0) != nil }
+        try send(count: 2, tag: 2)
+        try send()
+        client.cancelRequests { $0 == 1 }
+        #expect(results == ["204"] + repeatElement("cancelled", count: 10))
+        #expect(client.connectionCount == 3 && connection.isClosed())
+        _ = try serve(untilResultCount: 14)
+        #expect(results.suffix(3) == ["204", "204", "204"])
     }
 
     @Test func aFailedDialEndsNoLaterRequest() throws {

@@ -78,8 +78,8 @@ package final class DescriptorBudget: Sendable {
     package var maxOwnedCount: Int { maxCount - maxCount / 8 }
 
     /// The lowest descriptor that an optional outgoing connection may not use.
-    static var maxOptionalDescriptor: Int32 {
-        let limit = processLimit
+    static func maxOptionalDescriptor(limit: Int32?) -> Int32 {
+        let limit = limit ?? processLimit
         return limit - reserve(of: limit) / 6 * 5
     }
 

@@ -10,6 +10,9 @@ package struct Dialer: Sendable {
     /// Receives a connection, or the reason why there is none.
     package typealias Completion = @Sendable (Result<Connection, NetworkError>) -> Void
 
+    /// Ends a dial with `closed` and frees its descriptors, unless it has ended. Can be called on any thread.
+    package typealias Cancellation = @Sendable () -> Void
+
     /// Settings of outgoing connections.
     package struct Settings: Sendable {
         /// The certificates for `https` and `unixs` endpoints; nil to reject these.
@@ -20,6 +23,8 @@ package struct Dialer: Sendable {
         package var connectNanoseconds: UInt64 = 2_000_000_000
         /// Timeout in nanoseconds of the TLS handshake. It is etcd's timeout for each read from a peer.
         package var handshakeNanoseconds: UInt64 = 5_000_000_000
+        /// The limit of open files; nil for that of the process.
+        package var descriptorLimit: Int32?
 
         package init(tls: TLSContext? = nil) {
             self.tls = tls
@@ -42,13 +47,16 @@ package struct Dialer: Sendable {
     /// - Parameters:
     ///   - isOptional: True if the dial fails with `descriptorsReserved` while few descriptors are free.
     ///   - completion: Called once on any thread, also if the poller closes. The connection has no poller.
-    package func connect(to endpoint: HTTPEndpoint, isOptional: Bool = false, completion: @escaping Completion) {
+    @discardableResult
+    package func connect(to endpoint: HTTPEndpoint, isOptional: Bool = false, completion: @escaping Completion)
+        -> Cancellation
+    {
+        nonisolated(unsafe) let dial = Dial(to: endpoint, settings, poller, completion)
+        // Timers with equal times run in their order, so the start precedes a cancellation.
         poller.schedule(at: 0) { isDue in
-            guard isDue else { return completion(.failure(.closed)) }
-            let dial = Dial(to: endpoint, settings, poller, completion)
-            if isOptional { dial.maxDescriptor = DescriptorBudget.maxOptionalDescriptor }
-            dial.start()
+            if isDue { unsafe dial.start(isOptional: isOptional) } else { unsafe dial.cancel() }
         }
+        return { [poller] in poller.schedule(at: 0) { if $0 { unsafe dial.cancel() } } }
     }
 
     /// Connects to an endpoint on the calling thread. The connection has no poller.
@@ -56,7 +64,7 @@ package struct Dialer: Sendable {
         let poller = try Poller()
         defer { poller.close() }
         var outcome: Result<Connection, NetworkError>?
-        Dial(to: endpoint, settings, poller) { outcome = $0 }.start()
+        Dial(to: endpoint, settings, poller) { outcome = $0 }.start(isOptional: false)
         while true {
             if let outcome { return try outcome.get() }
             poller.poll(timeoutNanoseconds: .max)
@@ -80,7 +88,7 @@ private final class Dial {
     private static let fallbackNanoseconds: UInt64 = 300_000_000
 
     /// The lowest descriptor that the connection may not use.
-    var maxDescriptor = Int32.max
+    private var maxDescriptor = Int32.max
     private let endpoint: HTTPEndpoint
     private let settings: Dialer.Settings
     private let poller: Poller
@@ -105,7 +113,8 @@ private final class Dial {
         self.completion = completion
     }
 
-    func start() {
+    func start(isOptional: Bool) {
+        if isOptional { maxDescriptor = DescriptorBudget.maxOptionalDescriptor(limit: settings.descriptorLimit) }
         if endpoint.isSecure, settings.tls == nil {
             return finish(.failure(.tlsNotConfigured(authority: endpoint.authority)))
         }
@@ -222,6 +231,8 @@ private final class Dial {
     }
 
     // MARK: End
+
+    func cancel() { finish(.failure(.closed)) }
 
     private func abandonAttempts(except kept: Connection?) {
         if let fallback = fallback.take() { poller.cancel(fallback) }

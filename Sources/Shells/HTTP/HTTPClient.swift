@@ -17,6 +17,8 @@ package struct HTTPClientRequest: Sendable {
     /// Whether the request may be sent twice. Only then may it use an idle connection: if the server is closing it, it
     /// is unknown whether the request was processed.
     package var isRepeatable = true
+    /// Selects the request in `HTTPClient.cancelRequests`.
+    package var tag: UInt64?
 
     package init(path: String, timeoutMilliseconds: Int64) {
         self.path = path
@@ -70,8 +72,9 @@ package final class HTTPClient {
         for channel in channels.values { channel.close(promise: nil) }
     }
 
-    package func closeIdleConnections() {
-        for connection in pools.values.flatMap(\.idle) { connection.close() }
+    /// Fails the requests with certain tags, with `cancelled`. Closes their connections, and all that no request needs.
+    package func cancelRequests(withTag isCancelled: (UInt64) -> Bool) {
+        for pool in pools.values { pool.cancelRequests { $0.tag.map(isCancelled) ?? false } }
     }
 
     // MARK: Requests
@@ -96,8 +99,7 @@ package final class HTTPClient {
         if pools[pool.endpoint] === pool { pools[pool.endpoint] = nil }
     }
 
-    /// Closes an idle connection of each endpoint. Connections that were busy at a change of the leader thus make room
-    /// for later requests.
+    /// Closes an idle connection of each endpoint, to make room for the requests to another one.
     func releaseDescriptors() {
         for connection in pools.values.compactMap(\.idle.first) { connection.close() }
     }
@@ -106,14 +108,17 @@ package final class HTTPClient {
 
     /// Opens a connection for a handler that writes `HTTPClientRequestPart`s and reads `HTTPClientResponsePart`s. It
     /// can stream bodies of any length.
-    ///
+    package func connect(to endpoint: HTTPEndpoint, _ handler: any ChannelHandler) -> EventLoopFuture<any Channel> {
+        dial(endpoint, isOptional: false, handler).channel
+    }
+
     /// - Parameter isOptional: See `Dialer.connect`.
-    package func connect(
-        to endpoint: HTTPEndpoint, isOptional: Bool = false, _ handler: any ChannelHandler
-    ) -> EventLoopFuture<any Channel> {
+    func dial(
+        _ endpoint: HTTPEndpoint, isOptional: Bool, _ handler: any ChannelHandler
+    ) -> (channel: EventLoopFuture<any Channel>, cancel: Dialer.Cancellation) {
         let promise = poller.makePromise(of: Connection.self)
-        dialer.connect(to: endpoint, isOptional: isOptional) { promise.completeWith($0.mapError { $0 }) }
-        return promise.futureResult.assumeIsolated().flatMapThrowing { [self] connection -> any Channel in
+        let cancel = dialer.connect(to: endpoint, isOptional: isOptional) { promise.completeWith($0.mapError { $0 }) }
+        let channel = promise.futureResult.assumeIsolated().flatMapThrowing { [self] connection -> any Channel in
             guard !isStopped else { throw HTTPClientError.closed }
             let channel = ConnectionChannel(
                 connection, on: poller, eventLoop: poller, maxUnsentByteCount: Self.maxUnsentByteCount,
@@ -123,7 +128,8 @@ package final class HTTPClient {
             channel.closeFuture.assumeIsolated().whenComplete { [self] _ in channels[id] = nil }
             try channel.activate { try $0.addHandlers([HTTPRequestEncoder(), HTTP1Decoder.forResponses(), handler]) }
             return channel
-        }.nonisolated()
+        }
+        return (channel.nonisolated(), cancel)
     }
 
     /// Returns the head of a request to a server.
@@ -143,6 +149,7 @@ package enum HTTPClientError: Error {
     /// The server closed the connection.
     case closed
     case responseTooLong
+    case cancelled
 }
 
 extension HTTPClient {

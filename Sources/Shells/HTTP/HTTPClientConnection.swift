@@ -34,6 +34,8 @@ final class HTTPClientConnection: ChannelInboundHandler {
     }
 
     private let pool: HTTPConnectionPool
+    /// Not nil while the connection is connecting.
+    private var cancelDial: Dialer.Cancellation?
     private var context: ChannelHandlerContext?
     private var exchange: Exchange?
     /// Whether the server may have closed the connection for its idleness.
@@ -47,6 +49,18 @@ final class HTTPClientConnection: ChannelInboundHandler {
 
     init(in pool: HTTPConnectionPool) {
         self.pool = pool
+    }
+
+    var request: HTTPClientRequest? { exchange?.request }
+
+    /// - Parameter isOptional: See `Dialer.connect`.
+    func open(isOptional: Bool) {
+        let dial = pool.client.dial(pool.endpoint, isOptional: isOptional, self)
+        cancelDial = dial.cancel
+        dial.channel.assumeIsolated().whenFailure { [self] error in
+            cancelDial = nil
+            fail(error)
+        }
     }
 
     /// Sends a request as soon as the connection is open. It must have no other one.
@@ -72,6 +86,7 @@ final class HTTPClientConnection: ChannelInboundHandler {
         isClosed = true
         timer?.cancel()
         let exchange = exchange.take()
+        cancelDial.take()?()
         context.take()?.close(promise: nil)
         pool.remove(self, error: error)
         guard let exchange else { return }
@@ -86,7 +101,7 @@ final class HTTPClientConnection: ChannelInboundHandler {
 
     private static func isClientsDecision(_ error: any Error) -> Bool {
         switch error {
-        case HTTPClientError.timeout, HTTPClientError.responseTooLong: true
+        case HTTPClientError.timeout, HTTPClientError.responseTooLong, HTTPClientError.cancelled: true
         default: false
         }
     }
@@ -95,12 +110,12 @@ final class HTTPClientConnection: ChannelInboundHandler {
 
     func channelActive(context: ChannelHandlerContext) {
         guard !isClosed else { return context.close(promise: nil) }
-        self.context = context
+        (self.context, cancelDial) = (context, nil)
         if exchange == nil { pool.release(self) } else { write() }
     }
 
     private func write() {
-        guard let context, let request = exchange?.request else { return }
+        guard let context, let request else { return }
         let head = HTTPClient.head(
             request.method, request.path, pool.endpoint, request.fields, bodyByteCount: request.body?.count)
         context.write(wrapOutboundOut(.head(head)), promise: nil)

@@ -7,7 +7,8 @@ internal import Primitives
 /// The connections of an `HTTPClient` to one endpoint, and the requests that wait for them.
 ///
 /// As in Go, there is a dial for each waiting request, but a request takes the first connection that becomes free. Slow
-/// handshakes therefore delay no request while the open connections suffice.
+/// handshakes therefore delay no request while the open connections suffice. A request whose dial finds no
+/// descriptor depends on the dials of the others.
 final class HTTPConnectionPool {
     private struct WaitingRequest {
         let number: UInt64
@@ -19,7 +20,7 @@ final class HTTPConnectionPool {
     let endpoint: HTTPEndpoint
     let client: HTTPClient
     /// The connecting, busy and idle connections. The client forgets a pool without any.
-    private(set) var connections: Set<ObjectIdentifier> = []
+    private(set) var connections: [ObjectIdentifier: HTTPClientConnection] = [:]
     /// The idle connections, the most recently used last.
     private(set) var idle: [HTTPClientConnection] = []
     /// The connecting connections without a request, each with `requestCount` at its start.
@@ -27,6 +28,8 @@ final class HTTPConnectionPool {
     /// Empty while a connection is idle.
     private var waiting = Deque<WaitingRequest>()
     private var requestCount: UInt64 = 0
+    /// `requestCount` at the start of the latest dial that found no descriptor.
+    private var lastRefusedNumber: UInt64 = 0
 
     init(to endpoint: HTTPEndpoint, client: HTTPClient) {
         self.endpoint = endpoint
@@ -63,9 +66,8 @@ final class HTTPConnectionPool {
 
     private func open(_ connection: HTTPClientConnection) {
         let isOptional = !connections.isEmpty && client.connectionCount >= DescriptorBudget.guaranteedOutgoingCount
-        connections.insert(ObjectIdentifier(connection))
-        client.connect(to: endpoint, isOptional: isOptional, connection).assumeIsolated()
-            .whenFailure { connection.fail($0) }
+        connections[ObjectIdentifier(connection)] = connection
+        connection.open(isOptional: isOptional)
     }
 
     /// Gives a request to a connection that has opened or has received a response. Otherwise keeps or closes it.
@@ -82,21 +84,39 @@ final class HTTPConnectionPool {
         }
     }
 
-    /// Forgets a connection. A failed dial ends the oldest request, if that was already waiting at its start.
+    /// Forgets a connection. A failed dial ends as many of the oldest requests as have no dial now, so that they can
+    /// try another endpoint. A request that came after its start first receives a dial of its own.
     func remove(_ connection: HTTPClientConnection, error: any Error) {
-        connections.remove(ObjectIdentifier(connection))
+        connections[ObjectIdentifier(connection)] = nil
         idle.removeAll { $0 === connection }
-        let lastNumber = dials.removeValue(forKey: ObjectIdentifier(connection)) ?? 0
-        var failed: WaitingRequest?
+        let dialNumber = dials.removeValue(forKey: ObjectIdentifier(connection))
+        var failed: [WaitingRequest] = []
         if case NetworkError.dial(_, .descriptorsReserved) = error {
+            lastRefusedNumber = max(lastRefusedNumber, dialNumber ?? 0)
             if connections.isEmpty { dialIfNeeded() }
             client.releaseDescriptors()
         } else {
-            if let oldest = waiting.first, oldest.number <= lastNumber { failed = nextRequest() }
+            let lastNumber = dialNumber.map { max($0, lastRefusedNumber) } ?? 0
+            while waiting.count > dials.count, waiting[0].number <= lastNumber, let request = nextRequest() {
+                failed.append(request)
+            }
             dialIfNeeded()
         }
         if connections.isEmpty { client.forget(self) }
-        failed?.promise.fail(error)
+        for request in failed { request.promise.fail(error) }
+    }
+
+    /// Fails the selected requests. Closes their connections, and all that no request needs.
+    func cancelRequests(where isCancelled: (HTTPClientRequest) -> Bool) {
+        let cancelled = waiting.filter { isCancelled($0.request) }
+        waiting.removeAll { isCancelled($0.request) }
+        let unneeded = idle + dials.keys.dropFirst(waiting.count).compactMap { connections[$0] }
+        let busy = connections.values.filter { $0.request.map(isCancelled) ?? false }
+        for connection in unneeded + busy { connection.fail(HTTPClientError.cancelled) }
+        for request in cancelled {
+            request.timeout.cancel()
+            request.promise.fail(HTTPClientError.cancelled)
+        }
     }
 
     /// Fails the waiting requests.

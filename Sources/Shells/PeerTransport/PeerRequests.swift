@@ -21,7 +21,11 @@ enum PeerRequests {
         httpRequest.fields = message.fields
         if message.method == "POST" || !message.body.isEmpty { httpRequest.body = message.body }
         httpRequest.isRepeatable = request.kind.isRepeatable
-        if case .promote = request.kind { httpRequest.maxResponseByteCount = maxMemberListByteCount }
+        switch request.kind {
+        case .renewLease, .leaseTimeToLive: httpRequest.tag = request.to.rawValue
+        case .promote: httpRequest.maxResponseByteCount = maxMemberListByteCount
+        case .version, .hashKV: break
+        }
         // The response can contain all keys of a lease.
         if case .leaseTimeToLive(let message) = request.kind, message.keys {
             httpRequest.maxResponseByteCount = 1 << 30
@@ -47,6 +51,8 @@ enum PeerRequests {
         hub.client.send(httpRequest, to: endpoint).assumeIsolated().whenComplete { result in
             let lastError: String
             switch result {
+            case .failure(HTTPClientError.cancelled):
+                return hub.sink(.responded(request.number, .failure(.unreachable("the leader has changed"))))
             case .failure(let error):
                 hub.link(request.to)?.endpoints.failed(endpoint)
                 lastError = HTTPClient.describe(error)

@@ -100,10 +100,10 @@ package final class PeerTransport: Sendable {
         perform { PeerRequests.send(request, $0) }
     }
 
-    /// Closes the idle connections for requests. After a change of the leader, the former leader needs their
-    /// descriptors to forward its own clients' requests.
-    package func closeIdleConnections() {
-        perform { $0.client.closeIdleConnections() }
+    /// Fails the repeatable requests that were forwarded to former leaders, and closes the unused connections for
+    /// requests. The requests to the new leader need their descriptors, here and on the former leader.
+    package func leaderChanged(to leader: MemberID) {
+        perform { $0.client.cancelRequests { $0 != leader.rawValue } }
     }
 
     /// Reports that the core has processed messages of this total size (`PeerEvent.messages`).

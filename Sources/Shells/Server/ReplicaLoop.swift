@@ -195,7 +195,7 @@ final class ReplicaLoop {
         compactionLog.update(replica)
         clusterLog.update(replica)
         if replica.leader != .none, exchange(&lastLeader, with: replica.leader) != replica.leader {
-            peers.closeIdleConnections()
+            peers.leaderChanged(to: replica.leader)
         }
         saturationLog.update(now: now, idleNanoseconds: frontEnds.poller.idleNanoseconds)
         if now >= nextCertificateCheck { checkCertificates(now) }
