@@ -1,8 +1,8 @@
 """Tests the lookups for the certificates of peers, for listeners and for the TCP gateway. The expected behaviour is that of etcd 3.7.1."""
 import contextlib
-import select
 import socket
 from pathlib import Path
+from typing import Iterator, Tuple
 
 from support.capacity import PATIENCE, failure
 from support.checks import check
@@ -32,39 +32,39 @@ def test_names_of_a_source_address(tmp_path: Path) -> None:
             check(f"a peer at {address} with a certificate for {pattern} is {'accepted' if is_accepted else 'rejected'}", (not problem) == is_accepted, problem)
 
 
-def test_a_silent_name_server_only_delays_a_peer(tmp_path: Path) -> None:
-    """The reverse lookup takes longer than a handshake may. /etc/hosts then confirms the name."""
-    certificates = Certificates(str(tmp_path))
+@contextlib.contextmanager
+def request_during_a_reverse_lookup(folder: Path, name: str, lookup_seconds: int) -> Iterator[Tuple[socket.socket, socket.socket]]:
+    """Sends a request from 127.0.0.7 with a certificate for a name. Yields its connection, and the socket of the name server."""
+    certificates = Certificates(str(folder))
     flags = ["--peer-client-cert-auth", "--peer-trusted-ca-file", certificates.authority.certificate]
-    tls = certificates.context(pair=certificates.authority.issue("peer", hosts="DNS:peer.test"))
-    with system_file("/etc/resolv.conf", "nameserver 127.0.0.9\noptions timeout:11 attempts:1\n"), socket.socket(type=socket.SOCK_DGRAM) as name_socket:
-        name_socket.bind(("127.0.0.9", 53))
-        with system_file("/etc/hosts", "127.0.0.1 localhost\n"), SecureServer(certificates, flags) as server:
-            host, port = server.peer.split(":")
-            with tls.wrap_socket(socket.create_connection((host, int(port)), 60, ("127.0.0.7", 0)), server_hostname=host) as peer:
-                peer.sendall(b"GET /version HTTP/1.0\r\n\r\n")
-                assert select.select([name_socket], [], [], 30)[0], "no reverse lookup"
-                with system_file("/etc/hosts", "127.0.0.7 peer.test\n"):
-                    assert b" 200 " in peer.recv(100)
-
-
-def test_a_lost_query_is_repeated_before_its_timeout(tmp_path: Path) -> None:
-    """All connections of a peer wait for the same lookup, so its forwarded renewals would be too late. In etcd, each has its own."""
-    certificates = Certificates(str(tmp_path))
-    flags = ["--peer-client-cert-auth", "--peer-trusted-ca-file", certificates.authority.certificate]
-    tls = certificates.context(pair=certificates.authority.issue("peer", hosts="DNS:*.test"))
-    with system_file("/etc/resolv.conf", "nameserver 127.0.0.9\noptions timeout:30 attempts:1\n"), socket.socket(type=socket.SOCK_DGRAM) as name_socket:
+    tls = certificates.context(pair=certificates.authority.issue("peer", hosts=f"DNS:{name}"))
+    with system_file("/etc/resolv.conf", f"nameserver 127.0.0.9\noptions timeout:{lookup_seconds} attempts:1\n"), \
+            socket.socket(type=socket.SOCK_DGRAM) as name_socket:
         name_socket.bind(("127.0.0.9", 53))
         name_socket.settimeout(20)
         with system_file("/etc/hosts", "127.0.0.1 localhost\n"), SecureServer(certificates, flags) as server:
             host, port = server.peer.split(":")
             with tls.wrap_socket(socket.create_connection((host, int(port)), 60, ("127.0.0.7", 0)), server_hostname=host) as peer:
                 peer.sendall(b"GET /version HTTP/1.0\r\n\r\n")
-                query, source = name_socket.recvfrom(512)
-                assert name_socket.recvfrom(512) == (query, source)
-                question, name = query[12:query.index(0, 12) + 5], b"\4peer\4test\0"
-                name_socket.sendto(query[:2] + b"\x81\x80\0\1\0\1\0\0\0\0" + question + question + bytes([0, 0, 0, 0, 0, len(name)]) + name, source)
-                assert b" 200 " in peer.recv(100)
+                yield peer, name_socket
+
+
+def test_a_silent_name_server_only_delays_a_peer(tmp_path: Path) -> None:
+    """The reverse lookup takes longer than a handshake may. /etc/hosts then confirms the name."""
+    with request_during_a_reverse_lookup(tmp_path, "peer.test", 11) as (peer, name_socket):
+        assert name_socket.recv(512), "no reverse lookup"
+        with system_file("/etc/hosts", "127.0.0.7 peer.test\n"):
+            assert b" 200 " in peer.recv(100)
+
+
+def test_a_lost_query_is_repeated_before_its_timeout(tmp_path: Path) -> None:
+    """All connections of a peer wait for the same lookup, so its forwarded renewals would be too late. In etcd, each has its own."""
+    with request_during_a_reverse_lookup(tmp_path, "*.test", 30) as (peer, name_socket):
+        query, source = name_socket.recvfrom(512)
+        assert name_socket.recvfrom(512) == (query, source)
+        question, name = query[12:query.index(0, 12) + 5], b"\4peer\4test\0"
+        name_socket.sendto(query[:2] + b"\x81\x80\0\1\0\1\0\0\0\0" + question + question + bytes([0, 0, 0, 0, 0, len(name)]) + name, source)
+        assert b" 200 " in peer.recv(100)
 
 
 def test_a_long_list_of_hosts() -> None:
