@@ -1,5 +1,6 @@
 """Tests the queue in which the gateway's requests wait for the loop (docs/internals/grpc.md). etcd has no such queue."""
 import contextlib
+import ctypes
 import os
 import socket
 from pathlib import Path
@@ -52,20 +53,18 @@ def test_waiting_calls_keep_nothing_of_closed_connections(tmp_path: Path) -> Non
         check("1,000 targets of 60 kB need less than 20 MB", megabytes < 20, megabytes)
 
 
-def test_the_queue_is_limited_while_the_loop_is_blocked(tmp_path: Path) -> None:
-    """The loop waits for the log's pipe, which is full."""
-    os.mkfifo(path := tmp_path / "log")
-    pipe = os.open(path, os.O_RDWR | os.O_NONBLOCK)
-    with Server(flags=[f"--log-outputs={path}", "--warning-apply-duration=1ns"]) as server, server.client() as client:
+def test_the_queue_is_limited_while_the_loop_is_blocked() -> None:
+    """Like a debugger, the test stops only the main thread, which runs the loop."""
+    seize, interrupt, detach = 0x4206, 0x4207, 17  # ptrace(2)
+    ptrace = ctypes.CDLL(None).ptrace
+    with Server() as server, server.client() as client:
+        assert ptrace(seize, server.process.pid, None, None) == 0 and ptrace(interrupt, server.process.pid, None, None) == 0
+        os.waitpid(server.process.pid, 0)
         try:
-            with contextlib.suppress(BlockingIOError):
-                while True:
-                    os.write(pipe, b"\n")
-            assert wait_until(lambda: client.unary("/etcdserverpb.KV/Range", b"\x0a\x01k", timeout=1)[1])
+            assert client.unary("/etcdserverpb.KV/Range", b"\x0a\x01k", timeout=1)[1]
             megabytes = abandon_requests(server, server.endpoint, 3000, path="/v3/kv/range", field="a" * 60_000)
         finally:
-            server.process.kill()
-            os.close(pipe)
+            ptrace(detach, server.process.pid, None, None)
     check("3,000 requests of 60 kB need less than 100 MB", megabytes < 100, megabytes)
 
 

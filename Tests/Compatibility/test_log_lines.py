@@ -1,5 +1,7 @@
 """Tests log lines that operators' tools and etcd's own tests parse. The statistics of requests are compared with those of a real etcd 3.5.1."""
 import itertools
+import json
+import os
 import re
 
 from support.checks import check
@@ -122,3 +124,18 @@ def test_users():
     expected, got = logged_users(ETCD), logged_users(SERVER)
     different = [f"etcd {a}, Martlet {b}" for a, b in itertools.zip_longest(expected, got) if a != b]
     check(f"{len(expected)} lines about users and roles are etcd's", len(expected) > 20 and not different, "\n       ".join(different))
+
+
+def test_a_stalled_reader_of_the_log_delays_no_request(tmp_path):
+    """The loop logs each put. In etcd, only the requests that log wait for the reader."""
+    os.mkfifo(path := tmp_path / "pipe")
+    with open(os.open(path, os.O_RDONLY | os.O_NONBLOCK), "rb") as pipe, Server(flags=[f"--log-outputs={path}", "--warning-apply-duration=1ns"]) as server:
+        with server.client() as client:
+            for _ in range(500):
+                client.call("KV/Put", key=b"k" * 10_000)
+        server.process.terminate()
+        os.set_blocking(pipe.fileno(), True)
+        lines = [json.loads(line) for line in pipe]
+        assert server.process.wait(20) == 0
+    check("the exit waits for the remaining lines", lines[-1]["msg"] == "stopped", lines[-1])
+    check("the first lines have waited", sum(line["msg"] == "apply request took too long" for line in lines) > 20)

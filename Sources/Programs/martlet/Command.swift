@@ -69,8 +69,8 @@ enum Command {
         // `docker run -t` gives a terminal to programs whose log is parsed. Under another name, they expect etcd's log.
         let isInteractive = StandardStream.error.isTerminal && ProcessArguments.programName == "martlet"
         let format = configuration.log.format(isInteractive: isInteractive)
-        let handler = ZapLogHandler(
-            level: configuration.log.level, format: format, clock: RealClock(), sink: try LogSink(configuration.log))
+        let sink = LogSink(try LogOutputs(configuration.log))
+        let handler = ZapLogHandler(level: configuration.log.level, format: format, clock: RealClock(), sink: sink)
         let log = Logger(label: "martlet") { _ in handler }
         var settings = configuration.server
         settings.logger = log
@@ -82,11 +82,13 @@ enum Command {
         let isReady = Atomic(false)
         // Signals must be configured before other threads start.
         ProcessSignals.handle(hangUp: hangUp) { signal in
-            // A start cannot be interrupted while it waits for the disk or the log.
+            // A start cannot be interrupted while it waits for the disk.
             if !isReady.load(ordering: .relaxed) { limitExit(code: 0, log) }
             log.info("received signal; shutting down", metadata: ["signal": "\(signal)"])
             server.shutdown()
         }
+        sink.start(reportingTo: log)
+        defer { sink.stop() }
         audit?.start()
         defer { audit?.stop() }
         // gRPC's own log lines would mix with the server's lines in a format that tools cannot parse.
@@ -122,8 +124,7 @@ enum Command {
         // At the limit of threads, the shutdown continues without a deadline.
         _ = createThread(name: "exit") {
             Pause.sleep(nanoseconds: 9_000_000_000)
-            // The log itself may be blocked.
-            _ = createThread(name: "exit-log") { log.warning("exiting without waiting for the remaining threads") }
+            log.warning("exiting without waiting for the remaining threads")
             Pause.sleep(nanoseconds: 1_000_000_000)
             _exit(code)
         }

@@ -47,7 +47,7 @@ extension Server {
             // etcd v3.6 `server/embed/config_logging.go`.
             var fields: Logger.Metadata = ["error": "\(reason)"]
             if let address { fields["remote-addr"] = "\(address)" }
-            log.warnInBackground("rejected connection on \(side) endpoint", metadata: fields)
+            log.warning("rejected connection on \(side) endpoint", metadata: fields)
         }
     }
 }

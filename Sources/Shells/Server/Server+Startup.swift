@@ -151,7 +151,7 @@ extension Server {
         access.reportRejection = { host in
             // No host has a longer name (RFC 1035, section 2.3.4).
             let name = String(decoding: host.utf8.prefix(255), as: UTF8.self)
-            log.warnInBackground(
+            log.warning(
                 "rejecting HTTP request to prevent DNS rebinding attacks", metadata: ["host": "\(name)"])
         }
         let monitoring = HTTPPort.monitoring(

@@ -184,8 +184,10 @@ enum GatewayCommand {
     private static func serve(_ flags: GatewayFlags) throws -> Never {
         // The first process of a container ignores signals that it does not handle.
         ProcessSignals.handle { _ in _exit(0) }
-        let clock = RealClock()
-        let log = Logger(label: "martlet") { _ in ZapLogHandler(level: .info, clock: clock, sink: LogSink()) }
+        let sink = LogSink()
+        let log = Logger(label: "martlet") { _ in ZapLogHandler(level: .info, clock: RealClock(), sink: sink) }
+        sink.start(reportingTo: log)
+        defer { sink.stop() }
         if !flags.rejections.isEmpty {
             log.warning(
                 "failed to validate discovered endpoints",

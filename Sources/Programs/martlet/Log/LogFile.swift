@@ -8,9 +8,9 @@ internal import Server
 /// A log file with optional rotation. Like etcd (with lumberjack), it renames a file that has reached its maximum size
 /// to a name with a timestamp, such as `etcd-2026-11-25T22-49-05.844.log`, and starts a new file.
 ///
-/// Used only under the lock of `LogSink`, or on the thread of `AuditLog`.
+/// Used only under the lock of `LogOutputs`, or on the thread of `AuditLog`.
 final class LogFile: @unchecked Sendable {
-    // Unchecked because of the variables, which are only accessed under the sink's lock or on one thread.
+    // Unchecked because of the variables, which are only accessed under that lock or on one thread.
     private let path: String
     private let rotation: LogRotation?
     private let permissions: mode_t

@@ -30,7 +30,7 @@ struct ZapLogHandler: LogHandler {
     }
 
     func log(event: LogEvent) {
-        sink.write(line(event), level: event.level)
+        sink.write(line(event), message: event.message.description, level: event.level)
     }
 
     /// Formats an event as a line with a trailing newline.
@@ -101,7 +101,7 @@ struct ZapLogHandler: LogHandler {
 }
 
 /// Writes log lines to all outputs. Lines of different threads are not interleaved.
-final class LogSink: Sendable {
+final class LogOutputs: Sendable {
     private struct State {
         var files: [LogFile]
     }

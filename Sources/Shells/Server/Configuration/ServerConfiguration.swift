@@ -117,7 +117,7 @@ public struct ServerConfiguration: Sendable {
         settings.maxRequestByteCount = min(grpc.maxRequestByteCount / max(1, frontEndCount), maxByteCount)
         if frontEndCount > 1 { settings.maxEventCount = 64 }
         settings.reportEviction = { [logger] address, byteCount in
-            logger.warnInBackground(
+            logger.warning(
                 "closed a client connection because clients use too much memory",
                 metadata: ["remote-addr": "\(address)", "bytes": .stringConvertible(byteCount)])
         }
