@@ -78,7 +78,7 @@ def test_forwarded_renewals_leave_descriptors_for_files() -> None:
 
 def test_renewals_do_not_wait_for_a_frozen_leader() -> None:
     """They would keep the descriptors that the next leader's renewals need. In etcd, they end with the request timeout."""
-    with contextlib.closing(Cluster(["martlet"] * 3, Settings(heartbeat=100, election=1000))) as cluster:
+    with contextlib.closing(Cluster(["martlet"] * 3)) as cluster:
         leader, *followers = cluster.members
         for follower in followers:
             follower.location = follower.location._replace(prefix=WITH_FEW_DESCRIPTORS)

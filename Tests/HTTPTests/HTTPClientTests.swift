@@ -14,6 +14,8 @@ import Testing
     private let listener = RawListener(isListening: false)
     /// The status or the error of each ended request.
     private var results: [String] = []
+    /// The client's `connectionCount` at the end of each request.
+    private var connectionCounts: [Int] = []
 
     init() throws {
         (poller, dialing) = try (Poller(), Poller())
@@ -40,6 +42,7 @@ import Testing
         request.tag = tag
         for _ in 0..<count {
             client.send(request, to: endpoint).assumeIsolated().whenComplete { [self] result in
+                connectionCounts.append(client.connectionCount)
                 switch result {
                 case .success(let response): results.append("\(response.status)")
                 case .failure(let error): results.append(HTTPClient.describe(error))
@@ -134,17 +137,25 @@ import Testing
         #expect(results.count { $0.hasSuffix("connection refused") } > 0)
     }
 
-    /// New dials would keep the descriptors from the server's next URL.
-    @Test func aFailedDialEndsTheRequestsWithoutADescriptor() throws {
+    /// New dials would keep the descriptors from the server's next URL. But that URL may be worse than one that loses a
+    /// few connections, so one dial must not end all requests.
+    @Test(arguments: [false, true]) func failedDialsShareTheRequestsWithoutADescriptor(isSilent: Bool) throws {
         defer { stop() }
         limitDescriptors()
-        // The system ignores all dials but the first.
+        let connection = try busyConnection()
+        // The system ignores all further dials.
         listener.startListening(backlog: 0)
-        try send(count: 100)
-        try wait(dials: true) { !results.isEmpty }
-        #expect(results.count > 100 - DescriptorBudget.guaranteedOutgoingCount)
+        let blocker = RawConnection(port: listener.port)
+        let dialCount = DescriptorBudget.guaranteedOutgoingCount - 1
+        try send(count: 4 * dialCount + (isSilent ? 0 : 5))
+        if !isSilent {
+            respond(connection)
+            try wait(dials: false) { results.count == 1 }
+            connectionCounts = []
+        }
         try wait(dials: true) { client.connectionCount == 1 }
-        #expect(results.count == 99)
+        #expect(connectionCounts == (1...dialCount).reversed().flatMap { repeatElement($0, count: 4) })
+        blocker.close()
     }
 
     @Test func requestsWithoutADescriptorShareTheConnections() throws {

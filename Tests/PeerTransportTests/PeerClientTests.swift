@@ -1,5 +1,7 @@
+import Edge
 import EtcdMessages
 import HTTPMessages
+import NIOCore
 import Node
 import Primitives
 import RawSockets
@@ -12,16 +14,27 @@ import Testing
 /// Requests to a peer with hand-written responses.
 @Suite(.serialized) struct PeerClientTests {
     private let listener = RawListener()
+    private let other = RawListener()
     private let client: TestPeer
 
     init() throws {
-        client = try TestPeer(0xA1) { $0.maxIdleConnectionCount = 4 }
+        client = try TestPeer(0xA1) { ($0.maxIdleConnectionCount, $0.formerLeaderMilliseconds) = (4, 10) }
     }
 
     private var url: Bytes { Bytes(text: "http://127.0.0.1:\(listener.port)") }
+    private var otherURL: Bytes { Bytes(text: "http://127.0.0.1:\(other.port)") }
 
-    private func send(_ number: UInt64, _ kind: PeerRequest.Kind = .version) {
-        client.transport.send(PeerRequest(number: number, to: MemberID(0xA2), peerURLs: [url], kind: kind))
+    private func send(
+        _ number: UInt64, _ kind: PeerRequest.Kind = .version, to id: UInt64 = 0xA2, at urls: [Bytes]? = nil
+    ) {
+        client.transport.send(PeerRequest(number: number, to: MemberID(id), peerURLs: urls ?? [url], kind: kind))
+    }
+
+    /// Returns a new connection that has received a request.
+    private func busyConnection(of listener: RawListener) throws -> RawConnection {
+        let connection = try #require(listener.accept())
+        try #require(connection.message() != nil)
+        return connection
     }
 
     private func hasResponse(_ number: UInt64) -> Bool {
@@ -33,6 +46,49 @@ import Testing
     private func respond(_ connection: RawConnection, _ body: String = #"{"etcdserver":"3.6.0"}"#, fields: String = "")
     {
         connection.write("HTTP/1.1 200 OK\r\n\(fields)Content-Length: \(body.utf8.count)\r\n\r\n\(body)")
+    }
+
+    @Test func aChangeOfTheLeaderEndsOnlyTheRenewalsAtTheFormerOne() throws {
+        send(1, .renewLease(LeaseID(1)), at: [url, otherURL])
+        let renewal = try busyConnection(of: listener)
+        send(2, .promote(MemberID(1)))
+        let promotion = try busyConnection(of: listener)
+        send(3, .renewLease(LeaseID(1)), to: 0xA3, at: [otherURL])
+        let next = try busyConnection(of: other)
+        respond(next, "")
+        #expect(client.wait { client.record.events.count == 1 })
+        client.transport.leaderChanged(to: MemberID(0xA3))
+        #expect(renewal.isClosed(withinMilliseconds: 5000) && promotion.isSilent() && next.isSilent())
+        #expect(
+            client.wait(seconds: 5) {
+                client.count { if case .responded(1, .failure) = $0 { true } else { false } } == 1
+            })
+    }
+
+    /// With a distant leader, new handshakes would take longer than a short term.
+    @Test func aLeaderThatReturnsKeepsItsConnections() throws {
+        send(1, .renewLease(LeaseID(1)))
+        let connection = try busyConnection(of: listener)
+        try client.thread.poller.submit { [transport = client.transport] in
+            for id: UInt64 in [0xA3, 0xA2] { transport.leaderChanged(to: MemberID(id)) }
+        }.wait()
+        #expect(connection.isSilent(forMilliseconds: 300))
+    }
+
+    /// The peer is a remote, so that no stream selects a URL.
+    @Test func aURLIsPreferredOnlyAfterItHasResponded() throws {
+        let raw = RawConnection(port: client.port)
+        raw.request("POST", "/raft", urls: "\(url.text),\(otherURL.text)")
+        #expect(raw.message() != nil && client.record.lines("added new remote peer") == 1)
+        send(1, at: [url, otherURL])
+        try busyConnection(of: listener).close()
+        let connection = try busyConnection(of: other)
+        send(2, at: [url, otherURL])
+        let first = try busyConnection(of: listener)
+        respond(connection)
+        #expect(hasResponse(1))
+        send(3, at: [url, otherURL])
+        #expect(connection.message() != nil && first.isSilent())
     }
 
     @Test func consecutiveRequestsShareAConnection() throws {

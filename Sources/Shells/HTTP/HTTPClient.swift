@@ -72,9 +72,10 @@ package final class HTTPClient {
         for channel in channels.values { channel.close(promise: nil) }
     }
 
-    /// Fails the requests with certain tags, with `cancelled`. Closes their connections, and all that no request needs.
+    /// Fails the requests with certain tags, with `cancelled`. Closes their connections, and the unused ones to the
+    /// endpoints that have received such requests.
     package func cancelRequests(withTag isCancelled: (UInt64) -> Bool) {
-        for pool in pools.values { pool.cancelRequests { $0.tag.map(isCancelled) ?? false } }
+        for pool in pools.values { pool.cancelRequests(withTag: isCancelled) }
     }
 
     // MARK: Requests
@@ -92,6 +93,7 @@ package final class HTTPClient {
         guard !isStopped else { return promise.fail(HTTPClientError.closed) }
         let pool = pools[endpoint] ?? HTTPConnectionPool(to: endpoint, client: self)
         pools[endpoint] = pool
+        if let tag = request.tag { pool.tags.insert(tag) }
         if needsNewConnection { pool.sendOnNewConnection(request, promise) } else { pool.send(request, promise) }
     }
 

@@ -17,17 +17,26 @@ final class HTTPConnectionPool {
         let timeout: Scheduled<Void>
     }
 
+    /// The pool's counters at the start of a dial.
+    private struct Dial {
+        let requestCount: UInt64
+        let releaseCount: UInt64
+    }
+
     let endpoint: HTTPEndpoint
     let client: HTTPClient
     /// The connecting, busy and idle connections. The client forgets a pool without any.
     private(set) var connections: [ObjectIdentifier: HTTPClientConnection] = [:]
     /// The idle connections, the most recently used last.
     private(set) var idle: [HTTPClientConnection] = []
-    /// The connecting connections without a request, each with `requestCount` at its start.
-    private var dials: [ObjectIdentifier: UInt64] = [:]
+    /// The connecting connections without a request.
+    private var dials: [ObjectIdentifier: Dial] = [:]
     /// Empty while a connection is idle.
     private var waiting = Deque<WaitingRequest>()
     private var requestCount: UInt64 = 0
+    private var releaseCount: UInt64 = 0
+    /// The tags of the requests that have not been cancelled, including completed ones.
+    var tags: Set<UInt64> = []
     /// `requestCount` at the start of the latest dial that found no descriptor.
     private var lastRefusedNumber: UInt64 = 0
 
@@ -60,7 +69,7 @@ final class HTTPConnectionPool {
     private func dialIfNeeded() {
         guard dials.count < waiting.count else { return }
         let connection = HTTPClientConnection(in: self)
-        dials[ObjectIdentifier(connection)] = requestCount
+        dials[ObjectIdentifier(connection)] = Dial(requestCount: requestCount, releaseCount: releaseCount)
         open(connection)
     }
 
@@ -73,6 +82,7 @@ final class HTTPConnectionPool {
     /// Gives a request to a connection that has opened or has received a response. Otherwise keeps or closes it.
     func release(_ connection: HTTPClientConnection) {
         dials[ObjectIdentifier(connection)] = nil
+        releaseCount += 1
         if let next = nextRequest() {
             connection.send(next.request, next.promise)
             dialIfNeeded()
@@ -84,30 +94,42 @@ final class HTTPConnectionPool {
         }
     }
 
-    /// Forgets a connection. A failed dial ends as many of the oldest requests as have no dial now, so that they can
-    /// try another endpoint. A request that came after its start first receives a dial of its own.
+    /// Forgets a connection. A failed dial ends its share of the waiting requests, which can then try another endpoint.
     func remove(_ connection: HTTPClientConnection, error: any Error) {
         connections[ObjectIdentifier(connection)] = nil
         idle.removeAll { $0 === connection }
-        let dialNumber = dials.removeValue(forKey: ObjectIdentifier(connection))
+        let dial = dials.removeValue(forKey: ObjectIdentifier(connection))
         var failed: [WaitingRequest] = []
         if case NetworkError.dial(_, .descriptorsReserved) = error {
-            lastRefusedNumber = max(lastRefusedNumber, dialNumber ?? 0)
+            lastRefusedNumber = max(lastRefusedNumber, dial?.requestCount ?? 0)
             if connections.isEmpty { dialIfNeeded() }
             client.releaseDescriptors()
         } else {
-            let lastNumber = dialNumber.map { max($0, lastRefusedNumber) } ?? 0
-            while waiting.count > dials.count, waiting[0].number <= lastNumber, let request = nextRequest() {
-                failed.append(request)
-            }
-            dialIfNeeded()
+            if let dial { failed = takeShare(of: dial) }
+            // The failed requests may need the descriptor for their next endpoint.
+            if failed.isEmpty || connections.isEmpty { dialIfNeeded() }
         }
         if connections.isEmpty { client.forget(self) }
         for request in failed { request.promise.fail(error) }
     }
 
-    /// Fails the selected requests. Closes their connections, and all that no request needs.
-    func cancelRequests(where isCancelled: (HTTPClientRequest) -> Bool) {
+    /// Removes the oldest requests, as many as each dial has to serve. With enough descriptors, that is one.
+    ///
+    /// The open connections have shares, too, unless all have been silent since the dial began. A request that came
+    /// later and has not been refused a descriptor is kept for a new dial.
+    private func takeShare(of dial: Dial) -> [WaitingRequest] {
+        let otherCount = releaseCount > dial.releaseCount ? connections.count : dials.count
+        let share = min((waiting.count + otherCount) / (otherCount + 1), max(0, waiting.count - dials.count))
+        let count = waiting.prefix(share).count { $0.number <= max(dial.requestCount, lastRefusedNumber) }
+        return (0..<count).compactMap { _ in nextRequest() }
+    }
+
+    /// See `HTTPClient.cancelRequests`.
+    func cancelRequests(withTag isSelected: (UInt64) -> Bool) {
+        let selected = tags.filter(isSelected)
+        if selected.isEmpty { return }
+        tags.subtract(selected)
+        let isCancelled = { (request: HTTPClientRequest) in request.tag.map(selected.contains) ?? false }
         let cancelled = waiting.filter { isCancelled($0.request) }
         waiting.removeAll { isCancelled($0.request) }
         let unneeded = idle + dials.keys.dropFirst(waiting.count).compactMap { connections[$0] }

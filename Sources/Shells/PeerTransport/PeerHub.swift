@@ -35,6 +35,7 @@ final class PeerHub {
     private(set) var isStopped = false
     private var hasReportedRemoval = false
     private var nextFileNumber = 0
+    private var formerLeaderTimer: Scheduled<Void>?
 
     /// Buffer for encoding stream data.
     var output: Bytes = []
@@ -74,6 +75,7 @@ final class PeerHub {
         remotes = [:]
         for snapshot in snapshotsInProgress.values { snapshot.stop() }
         snapshotsInProgress = [:]
+        formerLeaderTimer?.cancel()
         client.stop()
         // The worker must remove their files before it stops, but their connections close later.
         for snapshot in incompleteSnapshots.values { snapshot.cancel() }
@@ -119,6 +121,13 @@ final class PeerHub {
     }
 
     func link(_ id: MemberID) -> PeerLink? { links[id] ?? remotes[id] }
+
+    func leaderChanged(to leader: MemberID) {
+        formerLeaderTimer?.cancel()
+        formerLeaderTimer = loop.assumeIsolated().scheduleTask(in: .milliseconds(settings.formerLeaderMilliseconds)) {
+            [client] in client.cancelRequests { $0 != leader.rawValue }
+        }
+    }
 
     /// Handles a peer's report that this member was removed from the cluster.
     func reportRemoval(_ id: MemberID) {

@@ -30,13 +30,10 @@ enum PeerRequests {
         if case .leaseTimeToLive(let message) = request.kind, message.keys {
             httpRequest.maxResponseByteCount = 1 << 30
         }
-        var endpoints = PeerEndpoints(request.peerURLs).all
-        // Starts with the URL that has not failed yet. Otherwise, each request would wait for the timeouts of earlier
-        // URLs.
-        if let working = hub.link(request.to)?.endpoints.current, let index = endpoints.firstIndex(of: working) {
-            endpoints.swapAt(0, index)
-        }
-        tryNext(request, httpRequest, endpoints[...], hub, lastError: "the peer has no URL")
+        var endpoints = PeerEndpoints(request.peerURLs)
+        // Otherwise, each request would wait for the timeouts of the URLs before the working one.
+        if let working = hub.link(request.to)?.endpoints.current { endpoints.select(working) }
+        tryNext(request, httpRequest, endpoints.all[...], hub, lastError: "the peer has no URL")
     }
 
     private static func tryNext(
@@ -53,10 +50,10 @@ enum PeerRequests {
             switch result {
             case .failure(HTTPClientError.cancelled):
                 return hub.sink(.responded(request.number, .failure(.unreachable("the leader has changed"))))
-            case .failure(let error):
-                hub.link(request.to)?.endpoints.failed(endpoint)
-                lastError = HTTPClient.describe(error)
+            case .failure(let error): lastError = HTTPClient.describe(error)
             case .success(let response):
+                // A failure alone must not replace a URL that usually works by one that never does.
+                if endpoints.startIndex > 0 { hub.link(request.to)?.endpoints.select(endpoint) }
                 let result = request.kind.result(status: response.status, body: response.body)
                 guard case .failure(.unreachable(let text)) = result else {
                     return hub.sink(.responded(request.number, result))

@@ -100,10 +100,10 @@ package final class PeerTransport: Sendable {
         perform { PeerRequests.send(request, $0) }
     }
 
-    /// Fails the repeatable requests that were forwarded to former leaders, and closes the unused connections for
-    /// requests. The requests to the new leader need their descriptors, here and on the former leader.
+    /// Fails the repeatable requests that were forwarded to former leaders and closes their connections, after
+    /// `formerLeaderMilliseconds`. The requests to the new leader need the descriptors, here and on the former leader.
     package func leaderChanged(to leader: MemberID) {
-        perform { $0.client.cancelRequests { $0 != leader.rawValue } }
+        perform { $0.leaderChanged(to: leader) }
     }
 
     /// Reports that the core has processed messages of this total size (`PeerEvent.messages`).
@@ -139,6 +139,9 @@ package struct PeerTransportSettings: Sendable {
     /// Timeout for the response to a message or request, in milliseconds. Some requests wait on the other member for
     /// its log.
     package var responseTimeoutMilliseconds: Int64 = 10_000
+    /// Time in milliseconds for which a leader must remain before the connections to former ones close. While the
+    /// leadership changes faster, new handshakes could take longer than each term.
+    package var formerLeaderMilliseconds: Int64 = 1000
     /// Maximum time without progress while sending a snapshot, in milliseconds. This includes the receiver's final
     /// write to disk.
     package var snapshotStallMilliseconds: Int64 = 60_000

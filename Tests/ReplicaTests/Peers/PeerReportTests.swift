@@ -74,6 +74,10 @@ import Testing
         if let second = endpoints.current { endpoints.failed(second) }
         #expect(endpoints.current == first)
         #expect(PeerEndpoints([]).current == nil)
+        let order = endpoints.all
+        endpoints.select(order[1])
+        if let unknown = HTTPEndpoint(Bytes(text: "http://c:1")) { endpoints.select(unknown) }
+        #expect(endpoints.all == order.reversed())
     }
 
     // MARK: Snapshots
