@@ -1,12 +1,14 @@
 """Tests log lines that operators' tools and etcd's own tests parse. The statistics of requests are compared with those of a real etcd 3.5.1."""
+import contextlib
 import itertools
 import json
 import os
 import re
+import subprocess
 
 from support.checks import check
 from support.messages import SCHEMA, decode, encode
-from support.servers import ETCD, SERVER, Server, log_records, wait_until
+from support.servers import ETCD, SERVER, Server, environment, log_records, wait_until
 
 PODS, POD = b"/registry/pods/", b"/registry/pods/default/web-0"
 
@@ -137,5 +139,19 @@ def test_a_stalled_reader_of_the_log_delays_no_request(tmp_path):
         os.set_blocking(pipe.fileno(), True)
         lines = [json.loads(line) for line in pipe]
         assert server.process.wait(20) == 0
-    check("the exit waits for the remaining lines", lines[-1]["msg"] == "stopped", lines[-1])
-    check("the first lines have waited", sum(line["msg"] == "apply request took too long" for line in lines) > 20)
+    check("the exit waits for the remaining lines", any(line["msg"] == "stopped" for line in lines), lines[-1])
+    counts = sum("kkk" in line.get("request", "") for line in lines), sum(line["count"] for line in lines if "were lost" in line["msg"])
+    check("each put has a line, or counts as lost", min(counts) > 20 and sum(counts) >= 500, counts)
+
+
+def test_a_pipe_that_does_not_block_loses_no_line():
+    reader, writer = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
+    with open(reader, "rb") as pipe, contextlib.closing(Server(flags=["--warning-apply-duration=1ns"])) as server:
+        with open(writer, "wb"):
+            server.process = subprocess.Popen(server.command, stderr=writer, env=environment(), cwd=server.folder)
+        with server.wait().client() as client:
+            for _ in range(50):
+                client.call("KV/Put", key=b"k" * 10_000)
+        server.process.terminate()
+        os.set_blocking(reader, True)
+        assert sum("kkk" in json.loads(line).get("request", "") for line in pipe) >= 50

@@ -20,13 +20,13 @@ import Testing
         return sink
     }
 
-    /// Resumes the output, and returns its lines up to the report of a loss.
-    private func linesUntilReport(_ sink: LogSink) -> [String] {
-        defer { sink.stop() }
-        resumption.signal()
-        for _ in 0..<20_000 where lines.withLock({ $0.last?.contains("were lost") != true }) {
-            Pause.sleep(nanoseconds: 1_000_000)
+    /// Resumes the output during the stop, and returns all lines.
+    private func allLines(_ sink: LogSink) -> [String] {
+        startThread(name: "test") { [resumption] in
+            Pause.sleep(nanoseconds: 50_000_000)
+            resumption.signal()
         }
+        sink.stop()
         return lines.withLock { $0 }
     }
 
@@ -46,9 +46,7 @@ import Testing
             sink.write(line, message: message, level: .info)
         }
         #expect(start.duration(to: .now) < .seconds(60))
-        resumption.signal()
-        sink.stop()
-        #expect(lines.withLock { $0 } == ["first", "stall", "last"])
+        #expect(allLines(sink) == ["first", "stall", "last"])
     }
 
     @Test func aFloodDisplacesNoOtherMessage() {
@@ -56,7 +54,7 @@ import Testing
         sink.write("stall", message: "first", level: .info)
         for _ in 0..<10 { sink.write(line, message: "flood", level: .info) }
         sink.write("other", message: "other", level: .info)
-        let lines = linesUntilReport(sink)
+        let lines = allLines(sink)
         #expect(lines.dropLast() == ["stall", line, line, line, line, "other"])
         #expect(lines.last?.contains(#""count":6}"#) == true)
     }
@@ -65,7 +63,7 @@ import Testing
         let (sink, line) = (startSink(), String(repeating: "x", count: LogSink.maxByteCount / 4))
         sink.write("stall", message: "first", level: .info)
         for number in 0..<10 { sink.write(line, message: "\(number)", level: .info) }
-        let lines = linesUntilReport(sink)
+        let lines = allLines(sink)
         #expect(lines.count == 6 && lines.last?.contains(#""count":6}"#) == true)
     }
 }

@@ -14,6 +14,12 @@ package enum StandardStream: Int32, Sendable {
         while !rest.isEmpty {
             let count = unsafe rest.withUnsafeBytes { unsafe Glibc.write(rawValue, $0.baseAddress, $0.count) }
             if count < 0 && errno == EINTR { continue }
+            if count < 0 && errno == EAGAIN {
+                // The parent process can share a pipe that does not block.
+                var request = pollfd(fd: rawValue, events: Int16(POLLOUT), revents: 0)
+                unsafe poll(&request, 1, -1)
+                continue
+            }
             guard count > 0 else { return }
             rest.removeFirst(count)
         }

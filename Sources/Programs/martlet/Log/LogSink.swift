@@ -53,8 +53,15 @@ final class LogSink: Sendable {
         state.withLock { $0.thread = (worker, log) }
     }
 
-    /// Writes the waiting lines and ends the thread. Later lines are lost.
-    func stop() { state.withLock { $0.thread }?.worker.stop() }
+    /// Writes the waiting lines and ends the thread. Call this once. Later lines are lost.
+    func stop() {
+        guard let worker = state.withLock({ $0.thread?.worker }) else { return }
+        // A waiting report of a loss must still be able to add its line.
+        let reported = Wakeup()
+        worker.submit { reported.signal() }
+        reported.wait()
+        worker.stop()
+    }
 
     /// Writes a line, or drops it if too many wait.
     ///
