@@ -91,6 +91,13 @@ import Testing
         #expect(connection.message() != nil && first.isSilent())
     }
 
+    /// A proxy responds for a member that it cannot reach.
+    @Test func aRejectedRenewalContinuesAtTheNextURL() throws {
+        send(1, .renewLease(LeaseID(1)), at: [url, otherURL])
+        try busyConnection(of: listener).write("HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n")
+        _ = try busyConnection(of: other)
+    }
+
     @Test func consecutiveRequestsShareAConnection() throws {
         send(1)
         let connection = try #require(listener.accept())

@@ -1,4 +1,5 @@
 internal import EtcdMessages
+internal import HTTPMessages
 internal import Primitives
 internal import Replica
 
@@ -12,6 +13,8 @@ final class PeerLink {
     let isRemote: Bool
     private let hub: PeerHub
     var endpoints: PeerEndpoints
+    /// The endpoint that has last accepted a stream, or has served a request after another one had failed.
+    var workingEndpoint: HTTPEndpoint?
     private var peerURLs: [Bytes]
     private(set) var isStopped = false
     /// Whether the peer is reachable, according to the last attempt (etcd v3.6
@@ -116,7 +119,8 @@ final class PeerLink {
     // MARK: Status
 
     /// Reports that the peer accepted a stream.
-    func readerConnected() {
+    func readerConnected(to endpoint: HTTPEndpoint) {
+        workingEndpoint = endpoint
         lastRejection = nil
         succeeded()
     }

@@ -7,7 +7,7 @@ internal import Node
 internal import Primitives
 internal import Replica
 
-/// Sends the core's requests to another member, at each of its URLs until one responds.
+/// Sends the core's requests to another member, at the URLs that `PeerAttempts` chooses.
 enum PeerRequests {
     /// Maximum length in bytes of a list of members. An ordinary member needs 200.
     static let maxMemberListByteCount = 4 << 20
@@ -30,37 +30,26 @@ enum PeerRequests {
         if case .leaseTimeToLive(let message) = request.kind, message.keys {
             httpRequest.maxResponseByteCount = 1 << 30
         }
-        var endpoints = PeerEndpoints(request.peerURLs)
-        // Otherwise, each request would wait for the timeouts of the URLs before the working one.
-        if let working = hub.link(request.to)?.endpoints.current { endpoints.select(working) }
-        tryNext(request, httpRequest, endpoints.all[...], hub, lastError: "the peer has no URL")
+        proceed(request, httpRequest, PeerAttempts(request, working: hub.link(request.to)?.workingEndpoint), hub)
     }
 
-    private static func tryNext(
-        _ request: PeerRequest, _ httpRequest: HTTPClientRequest, _ endpoints: ArraySlice<HTTPEndpoint>, _ hub: PeerHub,
-        lastError: String
+    private static func proceed(
+        _ request: PeerRequest, _ httpRequest: HTTPClientRequest, _ attempts: PeerAttempts, _ hub: PeerHub
     ) {
         // After a stop, each attempt would fail at once, and the calls for many URLs would overflow the stack.
-        guard let endpoint = endpoints.first, !hub.isStopped else {
-            hub.sink(.responded(request.number, .failure(.unreachable(lastError))))
-            return
+        guard let endpoint = attempts.endpoint, !hub.isStopped else {
+            if let replacement = attempts.replacement { hub.link(request.to)?.workingEndpoint = replacement }
+            return hub.sink(.responded(request.number, attempts.result))
         }
         hub.client.send(httpRequest, to: endpoint).assumeIsolated().whenComplete { result in
-            let lastError: String
+            var attempts = attempts
             switch result {
             case .failure(HTTPClientError.cancelled):
                 return hub.sink(.responded(request.number, .failure(.unreachable("the leader has changed"))))
-            case .failure(let error): lastError = HTTPClient.describe(error)
-            case .success(let response):
-                // A failure alone must not replace a URL that usually works by one that never does.
-                if endpoints.startIndex > 0 { hub.link(request.to)?.endpoints.select(endpoint) }
-                let result = request.kind.result(status: response.status, body: response.body)
-                guard case .failure(.unreachable(let text)) = result else {
-                    return hub.sink(.responded(request.number, result))
-                }
-                lastError = text
+            case .failure(let error): attempts.completed(.failure(.unreachable(HTTPClient.describe(error))))
+            case .success(let reply): attempts.completed(request.kind.result(status: reply.status, body: reply.body))
             }
-            tryNext(request, httpRequest, endpoints.dropFirst(), hub, lastError: lastError)
+            proceed(request, httpRequest, attempts, hub)
         }
     }
 }

@@ -68,16 +68,12 @@ import Testing
         var endpoints = PeerEndpoints(["http://a:1", "zz", "http://b:1"].map { Bytes(text: $0) })
         guard let first = endpoints.current else { return #expect(Bool(false)) }
         endpoints.failed(first)
-        #expect(endpoints.current?.authority == "b:1" && endpoints.all.map(\.authority) == ["b:1", "a:1"])
+        #expect(endpoints.current?.authority == "b:1")
         endpoints.failed(first)
         #expect(endpoints.current?.authority == "b:1", "the current endpoint has not failed")
         if let second = endpoints.current { endpoints.failed(second) }
         #expect(endpoints.current == first)
         #expect(PeerEndpoints([]).current == nil)
-        let order = endpoints.all
-        endpoints.select(order[1])
-        if let unknown = HTTPEndpoint(Bytes(text: "http://c:1")) { endpoints.select(unknown) }
-        #expect(endpoints.all == order.reversed())
     }
 
     // MARK: Snapshots

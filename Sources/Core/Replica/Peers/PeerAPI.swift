@@ -293,8 +293,7 @@ extension PeerRequest.Kind {
         }
     }
 
-    /// Returns the result that a response contains. If the response is invalid, the requester tries the member's next
-    /// URL.
+    /// Returns the result that a response contains.
     package func result(status: Int, body: Bytes) -> Result<PeerResponse, PeerRequestError> {
         guard status == 200 else { return .failure(.rejected(status: status, text: HTTPResponse.errorText(in: body))) }
         return response(body).map { .success($0) } ?? .failure(.unreachable("invalid response"))

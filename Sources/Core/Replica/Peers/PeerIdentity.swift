@@ -103,12 +103,6 @@ package struct PeerEndpoints: Equatable, Sendable {
     /// The endpoint to dial next; nil if the peer has no valid URL.
     package var current: HTTPEndpoint? { endpoints.isEmpty ? nil : endpoints[index] }
 
-    /// All endpoints, beginning with `current`.
-    package var all: [HTTPEndpoint] { Array(endpoints[index...] + endpoints[..<index]) }
-
-    /// Selects an endpoint, if it is one of the peer's.
-    package mutating func select(_ endpoint: HTTPEndpoint) { index = endpoints.firstIndex(of: endpoint) ?? index }
-
     /// Selects the next endpoint after a failure, unless another one was selected meanwhile.
     package mutating func failed(_ endpoint: HTTPEndpoint) {
         if !endpoints.isEmpty, endpoints[index] == endpoint { index = (index + 1) % endpoints.count }
