@@ -35,11 +35,11 @@ import Testing
         poller.close()
     }
 
-    private func send(count: Int = 1, timeoutMilliseconds: Int64 = 60_000, tag: UInt64? = nil) throws {
+    private func send(count: Int = 1, timeoutMilliseconds: Int64 = 60_000, group: ConnectionGroup = .common) throws {
         let endpoint = try #require(HTTPEndpoint(Bytes(text: "http://127.0.0.1:\(listener.port)")))
         poller.adopt()
         var request = HTTPClientRequest(path: "/", timeoutMilliseconds: timeoutMilliseconds)
-        request.tag = tag
+        request.group = group
         for _ in 0..<count {
             client.send(request, to: endpoint).assumeIsolated().whenComplete { [self] result in
                 connectionCounts.append(client.connectionCount)
@@ -170,13 +170,12 @@ import Testing
     @Test func cancelledRequestsFreeTheirConnectionsAndDials() throws {
         defer { stop() }
         let connection = try busyConnection()
-        try send(count: 10, tag: 1)
+        try send(count: 10)
         // A cancelled request on a reused connection must not be sent again.
         respond(connection)
         try wait(dials: false) { connection.message(withinMilliseconds: 0) != nil }
-        try send(count: 2, tag: 2)
-        try send()
-        client.cancelRequests { $0 == 1 }
+        try send(count: 3, group: .probes)
+        client.cancel { $0 == .common }
         #expect(results == ["204"] + repeatElement("cancelled", count: 10))
         #expect(client.connectionCount == 3 && connection.isClosed())
         _ = try serve(untilResultCount: 14)

@@ -91,6 +91,20 @@ import Testing
         #expect(connection.message() != nil && first.isSilent())
     }
 
+    /// Probes keep their connection open, even if the peer's name led to another server when it was dialed.
+    @Test func requestsDoNotUseTheConnectionOfProbes() throws {
+        client.transport.setPeers([Peer(id: MemberID(0xA2), peerURLs: [url])], removed: [])
+        let probes = try #require(connection(for: "GET /raft/probing"))
+        for (number, kind) in [(1, .renewLease(LeaseID(1))), (2, .version)] as [(UInt64, PeerRequest.Kind)] {
+            // The connection is idle when the response has been logged.
+            let count = client.record.lines("prober detected unhealthy status")
+            respond(probes)
+            #expect(client.wait { client.record.lines("prober detected unhealthy status") > count })
+            send(number, kind)
+            #expect(probes.message()?.line == "GET /raft/probing HTTP/1.1")
+        }
+    }
+
     /// A proxy responds for a member that it cannot reach.
     @Test func aRejectedRenewalContinuesAtTheNextURL() throws {
         send(1, .renewLease(LeaseID(1)), at: [url, otherURL])
@@ -212,50 +226,50 @@ import Testing
         client.stop()
     }
 
-    @Test func messagesAndProbesShareAConnection() throws {
-        let peer = try TestPeer(0xA1) { $0.probeMilliseconds = 500 }
-        peer.transport.setPeers([Peer(id: MemberID(0xA2), peerURLs: [url])], removed: [])
-        let probed = try #require(probedConnection())
-        respond(probed, #"{"OK":true,"Now":"2026-01-01T00:00:00Z"}"#)
-        #expect(peer.wait { peer.transport.counts.state.peers[MemberID(0xA2)]?.roundTrips.count == 1 })
+    private func post(_ type: RaftMessageType) {
         var message = RaftMessage()
-        (message.type, message.from, message.to) = (.heartbeat, 0xA1, 0xA2)
-        peer.transport.send([message])
-        #expect(probed.message(withinMilliseconds: 3000)?.line == "POST /raft HTTP/1.1")
-        probed.write("HTTP/1.1 204 No Content\r\n\r\n")
-        #expect(probed.message(withinMilliseconds: 3000)?.line == "GET /raft/probing HTTP/1.1")
-        peer.stop()
+        (message.type, message.from, message.to) = (type, 0xA1, 0xA2)
+        client.transport.send([message])
+    }
+
+    /// Returns a connection that has delivered a message of the pipeline.
+    private func idlePipeline() throws -> RawConnection {
+        client.transport.setPeers([Peer(id: MemberID(0xA2), peerURLs: [url])], removed: [])
+        post(.heartbeat)
+        let idle = try #require(connection(for: "POST /raft"))
+        idle.write("HTTP/1.1 204 No Content\r\n\r\n")
+        #expect(client.wait { client.transport.counts.state.peers[MemberID(0xA2)]?.sentByteCount ?? 0 > 0 })
+        return idle
+    }
+
+    @Test func messagesShareAConnection() throws {
+        let connection = try idlePipeline()
+        post(.heartbeat)
+        #expect(connection.message()?.line == "POST /raft HTTP/1.1")
         client.stop()
     }
 
     /// A proposal that is forwarded twice could be applied twice, the second time after other changes.
     @Test func aProposalIsNotRetried() throws {
-        let peer = try TestPeer(0xA1)
-        peer.transport.setPeers([Peer(id: MemberID(0xA2), peerURLs: [url])], removed: [])
-        let probed = try #require(probedConnection())
-        respond(probed, #"{"OK":true,"Now":"2026-01-01T00:00:00Z"}"#)
-        #expect(peer.wait { peer.transport.counts.state.peers[MemberID(0xA2)]?.roundTrips.count == 1 })
-        var message = RaftMessage()
-        (message.type, message.from, message.to) = (.prop, 0xA1, 0xA2)
-        peer.transport.send([message])
-        #expect(probed.message(withinMilliseconds: 100)?.line != "POST /raft HTTP/1.1")
+        let idle = try idlePipeline()
+        post(.prop)
+        #expect(idle.isSilent())
         var count = 0
         while let connection = listener.accept(withinMilliseconds: 1000) {
             if connection.message()?.line == "POST /raft HTTP/1.1" {
                 count += 1
-                peer.transport.setPeers([], removed: [])
+                client.transport.setPeers([], removed: [])
             }
             connection.close()
         }
         #expect(count == 1)
-        peer.stop()
         client.stop()
     }
 
-    /// Returns the connection of a probe. Closes the others, which are for streams.
-    private func probedConnection() -> RawConnection? {
+    /// Returns the first connection with a request. Closes the earlier ones, such as those of streams.
+    private func connection(for request: String) -> RawConnection? {
         while let connection = listener.accept() {
-            if connection.message()?.line == "GET /raft/probing HTTP/1.1" { return connection }
+            if connection.message()?.line == "\(request) HTTP/1.1" { return connection }
         }
         return nil
     }
@@ -264,7 +278,7 @@ import Testing
     @Test func aClockDifferenceIsLogged() throws {
         let early = try TestPeer(0xA1) { $0.clock = SimulatedClock(unixNanoseconds: 0) }
         early.transport.setPeers([Peer(id: MemberID(0xA2), peerURLs: [url])], removed: [])
-        let probed = try #require(probedConnection())
+        let probed = try #require(connection(for: "GET /raft/probing"))
         respond(probed, #"{"OK":true,"Now":"2262-04-11T23:47:16.854775807Z"}"#)
         #expect(early.wait { early.record.lines("prober found high clock drift") == 1 })
         early.stop()

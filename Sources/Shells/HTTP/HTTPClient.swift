@@ -4,6 +4,17 @@ package import NIOCore
 package import NIOHTTP1
 package import Primitives
 
+/// The requests to an endpoint that share connections.
+///
+/// A connection stays open while it is used, even if the endpoint's name led to a wrong server when it was dialed. One
+/// group therefore does not pass it on to another.
+package enum ConnectionGroup: Hashable, Sendable {
+    case common
+    case probes
+    /// The requests that are forwarded to a leader.
+    case leader(MemberID)
+}
+
 /// A request with a small body.
 package struct HTTPClientRequest: Sendable {
     package var method = "GET"
@@ -17,8 +28,7 @@ package struct HTTPClientRequest: Sendable {
     /// Whether the request may be sent twice. Only then may it use an idle connection: if the server is closing it, it
     /// is unknown whether the request was processed.
     package var isRepeatable = true
-    /// Selects the request in `HTTPClient.cancelRequests`.
-    package var tag: UInt64?
+    package var group = ConnectionGroup.common
 
     package init(path: String, timeoutMilliseconds: Int64) {
         self.path = path
@@ -48,7 +58,7 @@ package final class HTTPClient {
     private let dialer: Dialer
     /// The open connections, including those of `connect`.
     private var channels: [ObjectIdentifier: any Channel] = [:]
-    private var pools: [HTTPEndpoint: HTTPConnectionPool] = [:]
+    private var pools: [HTTPConnectionPool.Key: HTTPConnectionPool] = [:]
     private(set) var isStopped = false
     let maxIdleCount: Int
 
@@ -58,7 +68,7 @@ package final class HTTPClient {
     /// Size in bytes of a connection's unsent output above which it is not writable.
     private static let maxUnsentByteCount = 64 << 10
 
-    /// - Parameter maxIdleCount: Maximum number of idle connections per endpoint.
+    /// - Parameter maxIdleCount: Maximum number of idle connections per endpoint and group.
     package init(on poller: Poller, dialer: Dialer, maxIdleCount: Int = 4) {
         self.poller = poller
         self.dialer = dialer
@@ -68,14 +78,16 @@ package final class HTTPClient {
     /// Closes all connections. No connection is opened from now on.
     package func stop() {
         isStopped = true
-        for pool in pools.values { pool.stop() }
+        for pool in pools.values { pool.failWaitingRequests(.closed) }
         for channel in channels.values { channel.close(promise: nil) }
     }
 
-    /// Fails the requests with certain tags, with `cancelled`. Closes their connections, and the unused ones to the
-    /// endpoints that have received such requests.
-    package func cancelRequests(withTag isCancelled: (UInt64) -> Bool) {
-        for pool in pools.values { pool.cancelRequests(withTag: isCancelled) }
+    /// Fails the requests of some groups with `cancelled`, and closes their connections.
+    package func cancel(where isCancelled: (ConnectionGroup) -> Bool) {
+        for (key, pool) in pools where isCancelled(key.group) {
+            pool.failWaitingRequests(.cancelled)
+            for connection in pool.connections.values { connection.fail(HTTPClientError.cancelled) }
+        }
     }
 
     // MARK: Requests
@@ -91,17 +103,17 @@ package final class HTTPClient {
         _ promise: EventLoopPromise<HTTPClientResponse>
     ) {
         guard !isStopped else { return promise.fail(HTTPClientError.closed) }
-        let pool = pools[endpoint] ?? HTTPConnectionPool(to: endpoint, client: self)
-        pools[endpoint] = pool
-        if let tag = request.tag { pool.tags.insert(tag) }
+        let key = HTTPConnectionPool.Key(endpoint: endpoint, group: request.group)
+        let pool = pools[key] ?? HTTPConnectionPool(key, client: self)
+        pools[key] = pool
         if needsNewConnection { pool.sendOnNewConnection(request, promise) } else { pool.send(request, promise) }
     }
 
     func forget(_ pool: HTTPConnectionPool) {
-        if pools[pool.endpoint] === pool { pools[pool.endpoint] = nil }
+        if pools[pool.key] === pool { pools[pool.key] = nil }
     }
 
-    /// Closes an idle connection of each endpoint, to make room for the requests to another one.
+    /// Closes an idle connection of each pool, to make room for the requests of another one.
     func releaseDescriptors() {
         for connection in pools.values.compactMap(\.idle.first) { connection.close() }
     }

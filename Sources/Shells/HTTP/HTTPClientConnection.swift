@@ -51,8 +51,6 @@ final class HTTPClientConnection: ChannelInboundHandler {
         self.pool = pool
     }
 
-    var request: HTTPClientRequest? { exchange?.request }
-
     /// - Parameter isOptional: See `Dialer.connect`.
     func open(isOptional: Bool) {
         let dial = pool.client.dial(pool.endpoint, isOptional: isOptional, self)
@@ -115,7 +113,7 @@ final class HTTPClientConnection: ChannelInboundHandler {
     }
 
     private func write() {
-        guard let context, let request else { return }
+        guard let context, let request = exchange?.request else { return }
         let head = HTTPClient.head(
             request.method, request.path, pool.endpoint, request.fields, bodyByteCount: request.body?.count)
         context.write(wrapOutboundOut(.head(head)), promise: nil)

@@ -4,12 +4,17 @@ internal import HTTPMessages
 internal import NIOCore
 internal import Primitives
 
-/// The connections of an `HTTPClient` to one endpoint, and the requests that wait for them.
+/// The connections of an `HTTPClient` for one endpoint and group, and the requests that wait for them.
 ///
 /// As in Go, there is a dial for each waiting request, but a request takes the first connection that becomes free. Slow
 /// handshakes therefore delay no request while the open connections suffice. A request whose dial finds no
 /// descriptor depends on the dials of the others.
 final class HTTPConnectionPool {
+    struct Key: Hashable {
+        let endpoint: HTTPEndpoint
+        let group: ConnectionGroup
+    }
+
     private struct WaitingRequest {
         let number: UInt64
         let request: HTTPClientRequest
@@ -23,7 +28,8 @@ final class HTTPConnectionPool {
         let releaseCount: UInt64
     }
 
-    let endpoint: HTTPEndpoint
+    let key: Key
+    var endpoint: HTTPEndpoint { key.endpoint }
     let client: HTTPClient
     /// The connecting, busy and idle connections. The client forgets a pool without any.
     private(set) var connections: [ObjectIdentifier: HTTPClientConnection] = [:]
@@ -35,13 +41,11 @@ final class HTTPConnectionPool {
     private var waiting = Deque<WaitingRequest>()
     private var requestCount: UInt64 = 0
     private var releaseCount: UInt64 = 0
-    /// The tags of the requests that have not been cancelled, including completed ones.
-    var tags: Set<UInt64> = []
     /// `requestCount` at the start of the latest dial that found no descriptor.
     private var lastRefusedNumber: UInt64 = 0
 
-    init(to endpoint: HTTPEndpoint, client: HTTPClient) {
-        self.endpoint = endpoint
+    init(_ key: Key, client: HTTPClient) {
+        self.key = key
         self.client = client
     }
 
@@ -124,26 +128,8 @@ final class HTTPConnectionPool {
         return (0..<count).compactMap { _ in nextRequest() }
     }
 
-    /// See `HTTPClient.cancelRequests`.
-    func cancelRequests(withTag isSelected: (UInt64) -> Bool) {
-        let selected = tags.filter(isSelected)
-        if selected.isEmpty { return }
-        tags.subtract(selected)
-        let isCancelled = { (request: HTTPClientRequest) in request.tag.map(selected.contains) ?? false }
-        let cancelled = waiting.filter { isCancelled($0.request) }
-        waiting.removeAll { isCancelled($0.request) }
-        let unneeded = idle + dials.keys.dropFirst(waiting.count).compactMap { connections[$0] }
-        let busy = connections.values.filter { $0.request.map(isCancelled) ?? false }
-        for connection in unneeded + busy { connection.fail(HTTPClientError.cancelled) }
-        for request in cancelled {
-            request.timeout.cancel()
-            request.promise.fail(HTTPClientError.cancelled)
-        }
-    }
-
-    /// Fails the waiting requests.
-    func stop() {
-        while let request = nextRequest() { request.promise.fail(HTTPClientError.closed) }
+    func failWaitingRequests(_ error: HTTPClientError) {
+        while let request = nextRequest() { request.promise.fail(error) }
     }
 
     private func nextRequest() -> WaitingRequest? {

@@ -125,7 +125,7 @@ final class PeerHub {
     func leaderChanged(to leader: MemberID) {
         formerLeaderTimer?.cancel()
         formerLeaderTimer = loop.assumeIsolated().scheduleTask(in: .milliseconds(settings.formerLeaderMilliseconds)) {
-            [client] in client.cancelRequests { $0 != leader.rawValue }
+            [client] in client.cancel { if case .leader(let id) = $0 { id != leader } else { false } }
         }
     }
 

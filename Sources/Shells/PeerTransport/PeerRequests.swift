@@ -22,7 +22,7 @@ enum PeerRequests {
         if message.method == "POST" || !message.body.isEmpty { httpRequest.body = message.body }
         httpRequest.isRepeatable = request.kind.isRepeatable
         switch request.kind {
-        case .renewLease, .leaseTimeToLive: httpRequest.tag = request.to.rawValue
+        case .renewLease, .leaseTimeToLive: httpRequest.group = .leader(request.to)
         case .promote: httpRequest.maxResponseByteCount = maxMemberListByteCount
         case .version, .hashKV: break
         }

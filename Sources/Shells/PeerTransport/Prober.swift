@@ -41,6 +41,7 @@ final class Prober {
         var request = HTTPClientRequest(
             path: "/raft/probing", timeoutMilliseconds: hub.settings.readTimeoutMilliseconds)
         request.maxResponseByteCount = 4096
+        request.group = .probes
         hub.client.send(request, to: endpoint).assumeIsolated().whenComplete { [weak self] result in
             self?.ended(result)
         }
