@@ -15,10 +15,13 @@ import Testing
 @Suite(.serialized) struct PeerClientTests {
     private let listener = RawListener()
     private let other = RawListener()
+    private let clock = SimulatedClock(unixNanoseconds: 0)
     private let client: TestPeer
 
     init() throws {
-        client = try TestPeer(0xA1) { ($0.maxIdleConnectionCount, $0.formerLeaderMilliseconds) = (4, 10) }
+        client = try TestPeer(0xA1) { [clock] in
+            ($0.maxIdleConnectionCount, $0.formerLeaderMilliseconds, $0.clock) = (4, 10, clock)
+        }
     }
 
     private var url: Bytes { Bytes(text: "http://127.0.0.1:\(listener.port)") }
@@ -75,8 +78,8 @@ import Testing
         #expect(connection.isSilent(forMilliseconds: 300))
     }
 
-    /// The peer is a remote, so that no stream selects a URL.
-    @Test func aURLIsPreferredOnlyAfterItHasResponded() throws {
+    /// The peer is a remote, so that no stream connects.
+    @Test func aDetourLastsFromItsSuccessUntilThatOfANewConnection() throws {
         let raw = RawConnection(port: client.port)
         raw.request("POST", "/raft", urls: "\(url.text),\(otherURL.text)")
         #expect(raw.message() != nil && client.record.lines("added new remote peer") == 1)
@@ -87,8 +90,17 @@ import Testing
         let first = try busyConnection(of: listener)
         respond(connection)
         #expect(hasResponse(1))
+        respond(first)
+        #expect(hasResponse(2))
         send(3, at: [url, otherURL])
         #expect(connection.message() != nil && first.isSilent())
+        clock.advance(nanoseconds: 1_000_000_000)
+        send(4, at: [url, otherURL])
+        let trial = try busyConnection(of: listener)
+        respond(trial)
+        #expect(hasResponse(4))
+        send(5, at: [url, otherURL])
+        #expect(trial.message() != nil)
     }
 
     /// Probes keep their connection open, even if the peer's name led to another server when it was dialed.

@@ -1,5 +1,4 @@
 internal import EtcdMessages
-internal import HTTPMessages
 internal import Primitives
 internal import Replica
 
@@ -13,8 +12,8 @@ final class PeerLink {
     let isRemote: Bool
     private let hub: PeerHub
     var endpoints: PeerEndpoints
-    /// The endpoint that has last accepted a stream, or has served a request after another one had failed.
-    var workingEndpoint: HTTPEndpoint?
+    /// Used only for the core's requests.
+    var detour = PeerDetour()
     private var peerURLs: [Bytes]
     private(set) var isStopped = false
     /// Whether the peer is reachable, according to the last attempt (etcd v3.6
@@ -119,8 +118,7 @@ final class PeerLink {
     // MARK: Status
 
     /// Reports that the peer accepted a stream.
-    func readerConnected(to endpoint: HTTPEndpoint) {
-        workingEndpoint = endpoint
+    func readerConnected() {
         lastRejection = nil
         succeeded()
     }

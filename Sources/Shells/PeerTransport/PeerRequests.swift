@@ -1,4 +1,5 @@
 internal import Edge
+internal import Environment
 internal import EtcdMessages
 internal import HTTP
 package import HTTPMessages
@@ -20,7 +21,6 @@ enum PeerRequests {
         httpRequest.method = message.method
         httpRequest.fields = message.fields
         if message.method == "POST" || !message.body.isEmpty { httpRequest.body = message.body }
-        httpRequest.isRepeatable = request.kind.isRepeatable
         switch request.kind {
         case .renewLease, .leaseTimeToLive: httpRequest.group = .leader(request.to)
         case .promote: httpRequest.maxResponseByteCount = maxMemberListByteCount
@@ -30,7 +30,9 @@ enum PeerRequests {
         if case .leaseTimeToLive(let message) = request.kind, message.keys {
             httpRequest.maxResponseByteCount = 1 << 30
         }
-        proceed(request, httpRequest, PeerAttempts(request, working: hub.link(request.to)?.workingEndpoint), hub)
+        let now = hub.settings.clock.monotonicNanoseconds()
+        let route = hub.link(request.to)?.detour.next(now: now) ?? .direct
+        proceed(request, httpRequest, PeerAttempts(request, route: route, now: now), hub)
     }
 
     private static func proceed(
@@ -38,17 +40,22 @@ enum PeerRequests {
     ) {
         // After a stop, each attempt would fail at once, and the calls for many URLs would overflow the stack.
         guard let endpoint = attempts.endpoint, !hub.isStopped else {
-            if let replacement = attempts.replacement { hub.link(request.to)?.workingEndpoint = replacement }
             return hub.sink(.responded(request.number, attempts.result))
         }
-        hub.client.send(httpRequest, to: endpoint).assumeIsolated().whenComplete { result in
-            var attempts = attempts
-            switch result {
+        var httpRequest = httpRequest
+        httpRequest.isRepeatable = attempts.reusesConnection
+        hub.client.send(httpRequest, to: endpoint).assumeIsolated().whenComplete { [httpRequest] outcome in
+            let result: Result<PeerResponse, PeerRequestError>
+            switch outcome {
             case .failure(HTTPClientError.cancelled):
                 return hub.sink(.responded(request.number, .failure(.unreachable("the leader has changed"))))
-            case .failure(let error): attempts.completed(.failure(.unreachable(HTTPClient.describe(error))))
-            case .success(let reply): attempts.completed(request.kind.result(status: reply.status, body: reply.body))
+            case .failure(let error): result = .failure(.unreachable(HTTPClient.describe(error)))
+            case .success(let response): result = request.kind.result(status: response.status, body: response.body)
             }
+            let link = hub.link(request.to)
+            var (attempts, detour) = (attempts, link?.detour ?? PeerDetour())
+            attempts.completed(result, &detour, now: hub.settings.clock.monotonicNanoseconds())
+            link?.detour = detour
             proceed(request, httpRequest, attempts, hub)
         }
     }

@@ -78,10 +78,10 @@ final class StreamReader {
         case lost(String)
     }
 
-    func established(to endpoint: HTTPEndpoint) {
+    func established() {
         guard !isStopped else { return }
         hub.log(.info, "established TCP streaming connection with remote peer", link.fields(of: .reader, kind))
-        link.readerConnected(to: endpoint)
+        link.readerConnected()
     }
 
     func received(_ messages: [RaftMessage], byteCount: Int) {
@@ -218,7 +218,7 @@ final class StreamReaderHandler: ChannelInboundHandler, ChannelOutboundHandler {
         }
         guard let identity = hub.identity else { return }
         state = .reading(StreamDecoder(reader.kind, from: peer, to: identity.memberID, hub.decoder))
-        reader.established(to: endpoint)
+        reader.established()
     }
 
     private func decode(_ chunk: ByteBuffer, _ decoder: StreamDecoder, _ context: ChannelHandlerContext) {

@@ -6,53 +6,84 @@ import Testing
 @testable import Replica
 
 /// The choice among the URLs of a member.
-@Suite struct PeerAttemptsTests {
-    /// Runs a request to the hosts a, b and c. Returns the hosts of the attempts, the final status, and the
-    /// host that replaces the working one.
+@Suite final class PeerAttemptsTests {
+    private var detour = PeerDetour()
+    private var now: UInt64 = 0
+    private var attemptNanoseconds: UInt64 = 0
+
+    /// Runs a request to the hosts a, b and c. Returns the hosts of the attempts, and the final status.
     ///
     /// - Parameter statuses: The status of each host's response; 0 for none.
-    private func run(_ statuses: [Int], working: String = "a", _ kind: PeerRequest.Kind = .renewLease(LeaseID(1)))
-        throws -> String
+    private func run(_ statuses: [Int], _ kind: PeerRequest.Kind = .renewLease(LeaseID(1)), text: String = "") throws
+        -> String
     {
-        let urls = ["a", "b", "c"].map { Bytes(text: "http://\($0):1") }
+        let urls = ["a", "b", "c"].prefix(statuses.count).map { Bytes(text: "http://\($0):1") }
         let request = PeerRequest(number: 1, to: MemberID(2), peerURLs: urls, kind: kind)
-        var attempts = PeerAttempts(request, working: HTTPEndpoint(Bytes(text: "http://\(working):1")))
+        var attempts = PeerAttempts(request, route: detour.next(now: now), now: now)
         var hosts = ""
         while let endpoint = attempts.endpoint {
             hosts += endpoint.authority.prefix(1)
-            switch statuses[try #require(urls.firstIndex { HTTPEndpoint($0) == endpoint })] {
-            case 0: attempts.completed(.failure(.unreachable("0")))
-            case 200: attempts.completed(.success(.leaseRenewed(ttlSeconds: 1)))
-            case let status: attempts.completed(.failure(.rejected(status: status, text: "")))
-            }
+            let result: Result<PeerResponse, PeerRequestError> =
+                switch statuses[try #require(urls.firstIndex { HTTPEndpoint($0) == endpoint })] {
+                case 0: .failure(.unreachable("0"))
+                case 200: .success(.leaseRenewed(ttlSeconds: 1))
+                case let status: .failure(.rejected(status: status, text: text))
+                }
+            now += attemptNanoseconds
+            attempts.completed(result, &detour, now: now)
         }
-        let status =
-            switch attempts.result {
-            case .success: "200"
-            case .failure(let error): String(error.description.prefix(3))
-            }
-        return "\(hosts) \(status) \(attempts.replacement?.authority.prefix(1) ?? "-")"
+        switch attempts.result {
+        case .success: return "\(hosts) 200"
+        case .failure(let error): return "\(hosts) \(error.description.prefix(3))"
+        }
     }
 
-    @Test func theFirstConclusiveResponseDecides() throws {
-        #expect(try run([200, 404, 404]) == "a 200 -")
-        #expect(try run([404, 200, 200]) == "a 404 -")
-        #expect(try run([503, 0, 200]) == "abc 200 c")
-        #expect(try run([412, 404, 200]) == "ab 404 -")
-        #expect(try run([0, 503, 400]) == "abc 400 -")
-        #expect(try run([404, 412, 200], .version) == "abc 200 c")
+    @Test(arguments: [
+        ([200, 404, 404], "a 200"), ([404, 200, 200], "a 404"), ([503, 0, 200], "abc 200"),
+        ([412, 404, 200], "ab 404"), ([0, 503, 400], "abc 400"),
+    ])
+    func theFirstConclusiveResponseDecides(statuses: [Int], expected: String) throws {
+        #expect(try run(statuses) == expected)
     }
 
-    @Test func onlyTheSuccessOfAWorkingURLCounts() throws {
-        #expect(try run([0, 0, 200], working: "c") == "c 200 -")
-        #expect(try run([200, 404, 0], working: "b") == "ba 200 a")
-        #expect(try run([0, 404, 200], working: "b") == "bab 404 -")
-        #expect(try run([200, 0, 0], working: "d") == "a 200 -")
+    @Test func theConclusiveRejectionsDependOnTheRequest() throws {
+        #expect(try run([503, 412, 200], .promote(MemberID(3))) == "ab 412")
+        #expect(try run([404, 412, 200], .version) == "abc 200")
     }
 
-    /// A second delivery would be rejected, because the member is no longer a learner.
-    @Test func aPromotionTriesEachURLOnce() throws {
-        #expect(try run([0, 0, 0], working: "b", .promote(MemberID(3))) == "abc 0 -")
-        #expect(try run([503, 412, 200], .promote(MemberID(3))) == "ab 412 -")
+    @Test func aBusyMemberIsNotAskedAtItsNextURL() throws {
+        #expect(try run([503, 0], text: PeerAPI.overloadText) == "a 503")
+    }
+
+    @Test func afterAFastFailureOnlyASuccessBeginsADetour() throws {
+        for _ in 0..<2 { #expect(try run([0, 404, 200]) == "ab 404") }
+        #expect(try run([0, 0, 200]) == "abc 200")
+        #expect(try run([0, 0, 404]) == "c 404")
+        #expect(try run([0, 200]) == "ab 200", "the member has lost a URL")
+        #expect(try run([200, 0]) == "ba 200")
+        #expect(try run([200, 200]) == "a 200")
+    }
+
+    @Test(arguments: [200, 404]) func aDetourEndsWhenATrialHasAResponse(status: Int) throws {
+        #expect(try run([0, 200]) == "ab 200")
+        for _ in 0..<3 {
+            now += PeerDetour.intervalNanoseconds
+            #expect(try [run([0, status]), run([0, status])] == ["ab \(status)", "b \(status)"])
+        }
+        now += PeerDetour.intervalNanoseconds - 1
+        #expect(try run([status, 200]) == "b 200")
+        now += 1
+        for _ in 0..<2 { #expect(try run([status, 200]) == "a \(status)") }
+    }
+
+    @Test func afterASlowFailureARejectionBeginsADetour() throws {
+        attemptNanoseconds = PeerDetour.intervalNanoseconds
+        #expect(try [run([0, 404]), run([0, 404])] == ["ab 404", "b 404"])
+    }
+
+    @Test func anUnusedDetourEnds() throws {
+        #expect(try run([0, 200]) == "ab 200")
+        now += 2 * PeerDetour.intervalNanoseconds
+        #expect(detour.next(now: now) == .direct && detour.next(now: now) == .direct)
     }
 }

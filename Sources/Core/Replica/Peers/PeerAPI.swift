@@ -22,6 +22,9 @@ package final class PeerAPI {
     /// them.
     static let maxPendingCount = 1024
 
+    /// The text of the status 503 above `maxPendingCount`. etcd has no such limit.
+    static let overloadText = "too many requests"
+
     package init(member: any PeerMember) {
         self.member = member
     }
@@ -41,7 +44,7 @@ package final class PeerAPI {
         switch route {
         case .version: call.respond(member.versions.response)
         case .members: call.respond(members())
-        case _ where pending.count >= Self.maxPendingCount: call.respond(.error(503, "too many requests"))
+        case _ where pending.count >= Self.maxPendingCount: call.respond(.error(503, Self.overloadText))
         case .promotion: promote(call)
         case .hashKV:
             guard let revision = PeerReports.readHashRequest(call.request.body) else { return reject(call) }

@@ -5,41 +5,55 @@ internal import Primitives
 /// The attempts of one `PeerRequest` at the URLs of a member.
 ///
 /// As in etcd, the first URL with a conclusive response decides (v3.6 `server/etcdserver/v3_server.go`, `LeaseRenew`).
-/// To avoid the timeouts of earlier URLs, one that is known to work is tried before them. Only its success counts,
-/// because an outdated URL can lead to a server that knows none of the leases.
 package struct PeerAttempts: Sendable {
     private let kind: PeerRequest.Kind
-    private var shortcut: HTTPEndpoint?
+    private let route: PeerDetour.Route
+    private let first: HTTPEndpoint?
     private var remaining: ArraySlice<HTTPEndpoint>
+    private let startTime: UInt64
+    private var hasFailed = false
     /// The result of the latest attempt, and of the request once `endpoint` is nil.
     package private(set) var result = Result<PeerResponse, PeerRequestError>.failure(
         .unreachable("the peer has no URL"))
-    /// The endpoint that has succeeded after another one has failed.
-    package private(set) var replacement: HTTPEndpoint?
-    private var hasFailed = false
 
-    /// - Parameter working: The endpoint that is known to work. It is ignored unless it is one of the request's.
-    package init(_ request: PeerRequest, working: HTTPEndpoint?) {
-        kind = request.kind
-        remaining = request.peerURLs.compactMap { HTTPEndpoint($0) }[...]
-        if kind.isRepeatable { shortcut = remaining.dropFirst().first { $0 == working } }
+    /// - Parameters:
+    ///   - route: A detour is ignored unless its endpoint is one of the request's.
+    ///   - now: Monotonic time in nanoseconds.
+    package init(_ request: PeerRequest, route: PeerDetour.Route, now: UInt64) {
+        let all = request.peerURLs.compactMap { HTTPEndpoint($0) }
+        (kind, self.route, first, startTime) = (request.kind, route, all.first, now)
+        remaining = (all.filter { route == .detour($0) } + all.filter { route != .detour($0) })[...]
     }
 
     /// The endpoint of the next attempt; nil if the request has ended.
-    package var endpoint: HTTPEndpoint? { shortcut ?? remaining.first }
+    package var endpoint: HTTPEndpoint? { remaining.first }
 
-    /// Handles the result of the attempt at `endpoint`.
-    package mutating func completed(_ result: Result<PeerResponse, PeerRequestError>) {
-        let isShortcut = shortcut != nil
-        guard let endpoint = shortcut.take() ?? remaining.popFirst() else { unreachable("an attempt has an endpoint") }
+    /// Whether the next attempt may use an open connection. A firewall can admit these and drop all new ones.
+    package var reusesConnection: Bool { kind.isRepeatable && (route != .trial || hasFailed) }
+
+    /// Handles the result of the attempt at `endpoint`, and updates the member's detour.
+    ///
+    /// An outdated URL can lead to a server that knows none of the leases. A rejection therefore begins a detour only
+    /// after a slow failure, which would block the core's other requests.
+    ///
+    /// - Parameter now: Monotonic time in nanoseconds.
+    package mutating func completed(
+        _ result: Result<PeerResponse, PeerRequestError>, _ detour: inout PeerDetour, now: UInt64
+    ) {
+        guard let endpoint = remaining.popFirst() else { unreachable("an attempt has an endpoint") }
         self.result = result
         switch result {
-        case .success:
-            remaining = []
-            if hasFailed { replacement = endpoint }
-        case .failure(.rejected(let status, _)) where !isShortcut && isConclusive(status): remaining = []
-        case .failure: hasFailed = true
+        case .success: if hasFailed { detour.begin(to: endpoint, now: now) }
+        case .failure(.rejected(let status, _)) where isConclusive(status):
+            if hasFailed, now >= startTime + PeerDetour.intervalNanoseconds { detour.begin(to: endpoint, now: now) }
+        // The member itself is busy. The core repeats the request soon, whereas the next URL may be silent.
+        case .failure(.rejected(503, PeerAPI.overloadText)): break
+        case .failure:
+            hasFailed = true
+            return
         }
+        remaining = []
+        if endpoint == first, route != .direct { detour = PeerDetour() }
     }
 
     /// Whether a rejection concerns the request itself. Other ones can come from a proxy.
@@ -49,5 +63,41 @@ package struct PeerAttempts: Sendable {
         case .promote: status == 404 || status == 412
         case .version, .hashKV: false
         }
+    }
+}
+
+/// The URL that replaces a member's first one while that fails, so that few requests wait for its timeouts.
+///
+/// This is a circuit breaker (Nygard, 2007): one request per interval still begins at the first URL, and a response
+/// from there ends the detour. So does an interval without such a trial.
+package struct PeerDetour: Sendable {
+    /// The beginning of a request.
+    package enum Route: Equatable, Sendable {
+        /// The first URL, without a detour.
+        case direct
+        /// The first URL, although it has failed.
+        case trial
+        case detour(HTTPEndpoint)
+    }
+
+    /// Below the default minimum TTL, because an outdated URL can lead to a copy of the cluster with the same leases.
+    static let intervalNanoseconds: UInt64 = 1_000_000_000
+
+    private var current: (endpoint: HTTPEndpoint, trialTime: UInt64)?
+
+    package init() {}
+
+    /// Returns the route of a new request.
+    ///
+    /// - Parameter now: Monotonic time in nanoseconds.
+    package mutating func next(now: UInt64) -> Route {
+        guard let (endpoint, trialTime) = current, now < trialTime + Self.intervalNanoseconds else { return .direct }
+        if now < trialTime { return .detour(endpoint) }
+        begin(to: endpoint, now: now)
+        return .trial
+    }
+
+    fileprivate mutating func begin(to endpoint: HTTPEndpoint, now: UInt64) {
+        current = (endpoint, now + Self.intervalNanoseconds)
     }
 }
