@@ -94,13 +94,18 @@ import Testing
         #expect(hasResponse(2))
         send(3, at: [url, otherURL])
         #expect(connection.message() != nil && first.isSilent())
+        respond(connection)
+        #expect(hasResponse(3))
         clock.advance(nanoseconds: 1_000_000_000)
         send(4, at: [url, otherURL])
         let trial = try busyConnection(of: listener)
-        respond(trial)
-        #expect(hasResponse(4))
+        try #require(connection.message() != nil)
+        respond(connection)
+        #expect(hasResponse(4), "the request does not wait for the trial")
+        respond(trial, fields: "Connection: close\r\n")
+        #expect(trial.isClosed())
         send(5, at: [url, otherURL])
-        #expect(trial.message() != nil)
+        #expect(first.message() != nil && hasResponse(4))
     }
 
     /// Probes keep their connection open, even if the peer's name led to another server when it was dialed.

@@ -30,25 +30,27 @@ enum PeerRequests {
         if case .leaseTimeToLive(let message) = request.kind, message.keys {
             httpRequest.maxResponseByteCount = 1 << 30
         }
-        let now = hub.settings.clock.monotonicNanoseconds()
-        let route = hub.link(request.to)?.detour.next(now: now) ?? .direct
-        proceed(request, httpRequest, PeerAttempts(request, route: route, now: now), hub)
+        let (link, now) = (hub.link(request.to), hub.settings.clock.monotonicNanoseconds())
+        if request.kind.isRepeatable, link?.detour.takeTrial(now: now) == true {
+            proceed(request, httpRequest, PeerAttempts(request, route: .trial, now: now), hub) { _ in }
+        }
+        let attempts = PeerAttempts(request, route: link?.detour.route(now: now) ?? .direct, now: now)
+        proceed(request, httpRequest, attempts, hub) { hub.sink(.responded(request.number, $0)) }
     }
 
     private static func proceed(
-        _ request: PeerRequest, _ httpRequest: HTTPClientRequest, _ attempts: PeerAttempts, _ hub: PeerHub
+        _ request: PeerRequest, _ httpRequest: HTTPClientRequest, _ attempts: PeerAttempts, _ hub: PeerHub,
+        completion: @escaping (Result<PeerResponse, PeerRequestError>) -> Void
     ) {
         // After a stop, each attempt would fail at once, and the calls for many URLs would overflow the stack.
-        guard let endpoint = attempts.endpoint, !hub.isStopped else {
-            return hub.sink(.responded(request.number, attempts.result))
-        }
+        guard let endpoint = attempts.endpoint, !hub.isStopped else { return completion(attempts.result) }
         var httpRequest = httpRequest
         httpRequest.isRepeatable = attempts.reusesConnection
         hub.client.send(httpRequest, to: endpoint).assumeIsolated().whenComplete { [httpRequest] outcome in
             let result: Result<PeerResponse, PeerRequestError>
             switch outcome {
             case .failure(HTTPClientError.cancelled):
-                return hub.sink(.responded(request.number, .failure(.unreachable("the leader has changed"))))
+                return completion(.failure(.unreachable("the leader has changed")))
             case .failure(let error): result = .failure(.unreachable(HTTPClient.describe(error)))
             case .success(let response): result = request.kind.result(status: response.status, body: response.body)
             }
@@ -56,7 +58,7 @@ enum PeerRequests {
             var (attempts, detour) = (attempts, link?.detour ?? PeerDetour())
             attempts.completed(result, &detour, now: hub.settings.clock.monotonicNanoseconds())
             link?.detour = detour
-            proceed(request, httpRequest, attempts, hub)
+            proceed(request, httpRequest, attempts, hub, completion: completion)
         }
     }
 }

@@ -14,12 +14,16 @@ import Testing
     /// Runs a request to the hosts a, b and c. Returns the hosts of the attempts, and the final status.
     ///
     /// - Parameter statuses: The status of each host's response; 0 for none.
-    private func run(_ statuses: [Int], _ kind: PeerRequest.Kind = .renewLease(LeaseID(1)), text: String = "") throws
+    private func run(
+        _ statuses: [Int], _ kind: PeerRequest.Kind = .renewLease(LeaseID(1)), text: String = "", isTrial: Bool = false,
+        meanwhile: () throws -> Void = {}
+    ) throws
         -> String
     {
         let urls = ["a", "b", "c"].prefix(statuses.count).map { Bytes(text: "http://\($0):1") }
         let request = PeerRequest(number: 1, to: MemberID(2), peerURLs: urls, kind: kind)
-        var attempts = PeerAttempts(request, route: detour.next(now: now), now: now)
+        var attempts = PeerAttempts(request, route: isTrial ? .trial : detour.route(now: now), now: now)
+        try meanwhile()
         var hosts = ""
         while let endpoint = attempts.endpoint {
             hosts += endpoint.authority.prefix(1)
@@ -67,13 +71,21 @@ import Testing
     @Test(arguments: [200, 404]) func aDetourEndsWhenATrialHasAResponse(status: Int) throws {
         #expect(try run([0, 200]) == "ab 200")
         for _ in 0..<3 {
-            now += PeerDetour.intervalNanoseconds
-            #expect(try [run([0, status]), run([0, status])] == ["ab \(status)", "b \(status)"])
+            now += PeerDetour.intervalNanoseconds - 1
+            #expect(!takeTrial())
+            now += 1
+            #expect(takeTrial() && !takeTrial())
+            #expect(try [run([0, 200], isTrial: true), run([0, status])] == ["a 0", "b \(status)"])
         }
-        now += PeerDetour.intervalNanoseconds - 1
-        #expect(try run([status, 200]) == "b 200")
-        now += 1
-        for _ in 0..<2 { #expect(try run([status, 200]) == "a \(status)") }
+        #expect(try [run([status, 200], isTrial: true), run([status, 200])] == ["a \(status)", "a \(status)"])
+    }
+
+    private func takeTrial() -> Bool { detour.takeTrial(now: now) }
+
+    @Test func oneLostRequestBeginsNoDetourWithARejection() throws {
+        attemptNanoseconds = PeerDetour.intervalNanoseconds
+        #expect(try run([0, 404], meanwhile: { _ = try run([200, 404]) }) == "ab 404")
+        #expect(try run([200, 404]) == "a 200")
     }
 
     @Test func afterASlowFailureARejectionBeginsADetour() throws {
@@ -84,6 +96,6 @@ import Testing
     @Test func anUnusedDetourEnds() throws {
         #expect(try run([0, 200]) == "ab 200")
         now += 2 * PeerDetour.intervalNanoseconds
-        #expect(detour.next(now: now) == .direct && detour.next(now: now) == .direct)
+        #expect(!takeTrial() && detour.route(now: now) == .direct)
     }
 }
