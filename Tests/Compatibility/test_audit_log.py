@@ -1,6 +1,7 @@
 """Tests the audit log (`--audit-log`), which etcd does not have."""
 import json
 import os
+import resource
 import signal
 import stat
 
@@ -75,3 +76,14 @@ def test_full_disk(tmp_path):
                 check("no record is lost", records(path)[0]["method"] == "/etcdserverpb.KV/Range", records(path)[:1])
             errors = [record for record in log_records(server.log) if record["msg"] == "failed to write the audit log"]
             check("the error is logged once", len(errors) == 1 and errors[0]["error"] == "no space left on device", errors)
+
+
+def test_an_incomplete_record_is_removed_from_a_file_that_has_changed(tmp_path):
+    """logrotate's `copytruncate` changes the length, too. The limit of a file's length behaves like a full disk."""
+    path, length = str(tmp_path / "audit.log"), 1 << 30
+    with Server(flags=["--audit-log", path]) as server, server.client() as client:
+        os.truncate(path, length)
+        resource.prlimit(server.process.pid, resource.RLIMIT_FSIZE, (length + 10, length + 10))
+        client.unary(PUT, b"\x0a\x01k")
+        assert wait_until(lambda: any(record["msg"] == "failed to write the audit log" for record in log_records(server.log)))
+    check("the file keeps its other contents", os.path.getsize(path) == length, os.path.getsize(path))

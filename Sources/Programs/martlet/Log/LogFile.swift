@@ -61,7 +61,9 @@ final class LogFile: @unchecked Sendable {
             if count < 0 && errno == EINTR { continue }
             guard count > 0 else {
                 let error = errno
-                if rest.count < line.count { ftruncate(descriptor, byteCount) }
+                // Another program, such as logrotate, may have changed the length since the last line.
+                let start = Self.byteCount(of: descriptor) - (line.count - rest.count)
+                if rest.count < line.count, start >= 0 { ftruncate(descriptor, start) }
                 return error
             }
             rest.removeFirst(count)
