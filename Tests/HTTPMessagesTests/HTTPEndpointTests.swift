@@ -8,6 +8,7 @@ import Testing
         #expect(address("http://10.0.0.1:2380") == .host("10.0.0.1", port: 2380))
         #expect(address("HTTP://a/") == .host("a", port: 80))
         #expect(address("https://a") == .host("a", port: 443))
+        #expect(address("http://:1") == .host("localhost", port: 1))
         #expect(address("http://[::1]:1") == .host("::1", port: 1))
         #expect(address("http://[fe80::1%25eth0]:1") == .host("fe80::1%eth0", port: 1))
         #expect(address("http://caf%C3%A9:") == .host("café", port: 80))

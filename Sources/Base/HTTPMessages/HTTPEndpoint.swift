@@ -32,7 +32,9 @@ package struct HTTPEndpoint: Hashable, Sendable {
             isSecure = scheme == "https"
             let host = rest.prefix { $0 != "/" }
             let authority = host.split(separator: "@", omittingEmptySubsequences: false).last ?? host
-            guard let (escaped, port) = Self.split(authority, defaultPort: isSecure ? 443 : 80),
+            // Go dials the local system if the host is empty.
+            let target = authority.first == ":" ? "localhost" + authority : authority
+            guard let (escaped, port) = Self.split(target, defaultPort: isSecure ? 443 : 80),
                 let name = PercentEncoding.decode(ArraySlice(escaped.utf8))
             else { return nil }
             self.authority = String(authority)
