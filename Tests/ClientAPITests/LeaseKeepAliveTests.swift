@@ -156,3 +156,36 @@ import Testing
         }
     }
 }
+
+/// The decision whether a follower overlaps the renewals of a stream.
+@Suite struct RenewalLoadTests {
+    /// Returns the number of renewals after which the load is excessive. Times are in milliseconds.
+    private func excessiveCount(latency: UInt64, burstCount: Int, pause: UInt64) -> Int? {
+        var (load, now) = (RenewalLoad(), UInt64(0))
+        return (1...10_000).first { count in
+            load.renewalBegan(now: now)
+            now += latency * 1_000_000
+            load.renewalEnded(now: now)
+            if count.isMultiple(of: burstCount) { now += pause * 1_000_000 }
+            return load.isExcessive
+        }
+    }
+
+    @Test func shortBurstsAndSingleSlowRenewalsDoNotOverlap() {
+        #expect(excessiveCount(latency: 1, burstCount: 400, pause: 1500) == nil)
+        #expect(excessiveCount(latency: 5000, burstCount: 1, pause: 500) == nil)
+    }
+
+    @Test func longBurstsAndADistantLeaderCauseOverlaps() {
+        #expect(excessiveCount(latency: 1, burstCount: 1000, pause: 5000) == 500)
+        #expect(excessiveCount(latency: 1, burstCount: 300, pause: 200) == 600)
+        #expect(excessiveCount(latency: 600, burstCount: 5, pause: 5000) == 2)
+    }
+
+    @Test func anExcessiveLoadLasts() {
+        var load = RenewalLoad()
+        for second: UInt64 in 1...2 { load.renewalEnded(now: second * 1_000_000_000) }
+        load.renewalBegan(now: 1_000_000_000_000)
+        #expect(load.isExcessive)
+    }
+}

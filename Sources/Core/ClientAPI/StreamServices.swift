@@ -100,6 +100,9 @@ final class WatchService: StreamService {
 ///
 /// A client renews all its leases on one stream, and each renewal needs several iterations of the loop. The renewals of
 /// a stream therefore overlap. Their responses and the end of the stream keep the order of the requests, as in etcd.
+///
+/// On a follower, each renewal needs a connection to the leader, and a proxy can limit these. Like etcd, a follower
+/// therefore forwards one renewal of a stream at a time, until this has proved too slow for the stream.
 final class LeaseKeepAliveService: StreamService {
     private final class Stream {
         let call: CallID
@@ -107,6 +110,7 @@ final class LeaseKeepAliveService: StreamService {
         var renewals: Deque<(token: RequestToken, result: Result<EncodedResponse, EtcdError>?)> = []
         /// State of the stream after its last response.
         var end = StreamState.open
+        var load = RenewalLoad()
 
         init(_ call: CallID) { self.call = call }
 
@@ -138,6 +142,7 @@ final class LeaseKeepAliveService: StreamService {
 
     func acceptsMessage(_ call: CallID) -> Bool {
         guard let stream = streams[call], stream.end == .open else { return false }
+        guard node.isLeader || stream.load.isExcessive else { return stream.renewals.isEmpty }
         let limit = node.isLeader ? Self.maxOverlappingCount : Self.maxForwardedOverlappingCount
         return stream.renewals.count < (overlappingCount < limit ? Self.windowCount : 1)
     }
@@ -152,6 +157,7 @@ final class LeaseKeepAliveService: StreamService {
         pending[token] = (stream, overlaps: !stream.renewals.isEmpty)
         if !stream.renewals.isEmpty { overlappingCount += 1 }
         stream.renewals.append((token, nil))
+        stream.load.renewalBegan(now: node.now)
         node.leases.keepAlive(LeaseID(request.id), token)
     }
 
@@ -168,6 +174,7 @@ final class LeaseKeepAliveService: StreamService {
             let index = stream.renewals[first...].firstIndex(where: { $0.token == token })
         else { unreachable("a stream lists its renewals in the node") }
         stream.renewals[index].result = result
+        stream.load.renewalEnded(now: node.now)
         if first < index {
             reached(.renewalCompletedEarly)
             if Canary.renewalsOvertake.isChosen { stream.renewals.swapAt(first, index) }
@@ -197,6 +204,29 @@ final class LeaseKeepAliveService: StreamService {
         guard let (stream, overlaps) = pending.removeValue(forKey: token) else { return nil }
         if overlaps { overlappingCount -= 1 }
         return stream
+    }
+}
+
+/// A leaky bucket that shows whether the renewals of a stream must overlap. Times are in nanoseconds.
+///
+/// It fills while a renewal is pending, and drains half as fast between renewals. Once full, it stays full.
+struct RenewalLoad {
+    private static let capacity: UInt64 = 500_000_000
+
+    private var level: UInt64 = 0
+    private var lastTime: UInt64 = 0
+
+    var isExcessive: Bool { level >= Self.capacity }
+
+    mutating func renewalBegan(now: UInt64) {
+        if !isExcessive { level -= min(level, (now - lastTime) / 2) }
+        lastTime = now
+    }
+
+    /// One slow renewal, for example during an election, fills only half of the bucket.
+    mutating func renewalEnded(now: UInt64) {
+        if !isExcessive { level += min(now - lastTime, Self.capacity / 2) }
+        lastTime = now
     }
 }
 
