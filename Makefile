@@ -8,7 +8,7 @@ SIMULATOR = .build/simulation/release/martlet-sim
 HOURS ?= 1
 # The first seed of `make sim`, which is different in each run.
 FIRST ?= $(shell date +%s)0000
-KINDS ?= cluster,member,raft,overload,points
+KINDS ?= cluster,member,raft,overload,forwarding,points
 
 .PHONY: run quick nightly coverage release deb test unit unit-build simulator simulation compatibility docs-test check fix fuzz sanitizers sim soak soak-cluster soak-faults bench fresh oracles clean dependencies test-dependencies
 

@@ -294,6 +294,7 @@ extension TestMember: ReplicaEnvironment {
     func send(_ messages: [RaftMessage]) {}
     func sendSnapshot(_ snapshot: StoreSnapshot, _ message: RaftMessage, to member: MemberID, _ token: RequestToken) {}
     func send(_ request: PeerRequest) {}
+    func cancelPeerRequests(_ numbers: [UInt64]) {}
     func connect(to peers: [Peer], removed: [MemberID]) {}
 }
 

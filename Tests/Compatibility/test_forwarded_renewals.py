@@ -1,10 +1,14 @@
 """Tests the connections on which a follower forwards the renewals of leases to its leader."""
 import contextlib
 import os
+import selectors
+import socket
+import threading
+from typing import Iterator
 
-from support.capacity import FEW_DESCRIPTORS, OPENINGS, WITH_FEW_DESCRIPTORS, idle_connections
+from support.capacity import FEW_DESCRIPTORS, OPENINGS, WITH_FEW_DESCRIPTORS, idle_connections, raise_descriptor_limit
 from support.checks import check
-from support.cluster import Cluster, Member, Settings
+from support.cluster import Cluster, Location, Loopback, Member, Settings
 from support.http2 import headers, message
 from support.http2_client import HTTP2Client
 from support.servers import wait_until
@@ -17,6 +21,65 @@ def renew(leader: Member, client: HTTP2Client, stream_count: int, count: int) ->
     streams = [client.open(block, body, ends=True) for _ in range(stream_count)]
     leader.resume()
     check(f"all renewals through {leader.name} have a response", all(len(client.finish(stream).messages("Lease/LeaseKeepAlive")) == count for stream in streams))
+
+
+class DroppingProxies(Loopback):
+    """Proxies before the members' peer ports, which can drop requests for leases and keep their connections open."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        raise_descriptor_limit()
+        self.drops, self.is_running = False, True
+        self.dropped: set = set()  # the open connections whose request was dropped
+        self.selector = selectors.DefaultSelector()
+        self.thread = threading.Thread(target=self.run)
+
+    def location(self, number: int) -> Location:
+        direct, advertised = super().location(number), super().location(number).peer
+        listener = socket.create_server((self.host, int(advertised.split(":")[1])), backlog=4096)
+        self.selector.register(listener, selectors.EVENT_READ, (self.host, int(direct.peer.split(":")[1])))
+        return direct._replace(advertised=advertised)
+
+    def run(self) -> None:
+        while self.is_running:
+            for key, _ in self.selector.select(0.05):
+                if isinstance(key.data, tuple):
+                    self.accept(key.fileobj, key.data)
+                elif key.fileobj.fileno() >= 0:
+                    self.relay(key.fileobj, key.data)
+
+    def accept(self, listener: socket.socket, target: tuple) -> None:
+        connection = listener.accept()[0]
+        try:
+            upstream = socket.create_connection(target)
+        except ConnectionRefusedError:
+            connection.close()
+            return
+        self.selector.register(connection, selectors.EVENT_READ, upstream)
+        self.selector.register(upstream, selectors.EVENT_READ, connection)
+
+    def relay(self, source: socket.socket, target: socket.socket) -> None:
+        with contextlib.suppress(ConnectionError):
+            if data := source.recv(1 << 16):
+                if self.drops and data.startswith(b"POST /leases"):
+                    self.dropped.add(source)
+                if source not in self.dropped:
+                    target.sendall(data)
+                return
+        for end in (source, target):
+            self.dropped.discard(end)
+            self.selector.unregister(end)
+            end.close()
+
+    def __enter__(self) -> "DroppingProxies":
+        return self
+
+    def __exit__(self, *_) -> None:
+        self.is_running = False
+        self.thread.join()
+        for key in list(self.selector.get_map().values()):
+            key.fileobj.close()
+        self.selector.close()
 
 
 def descriptor_count(member: Member) -> int:
@@ -32,6 +95,16 @@ def test_a_follower_forwards_overlapping_renewals_on_few_connections() -> None:
         count = descriptor_count(cluster.members[1]) - before
         # Probes and files can need a few descriptors meanwhile.
         check("20 streams need two connections each, and share 32 further ones", count <= 2 * 20 + 32 + 5, count)
+
+
+def test_a_follower_forwards_a_short_burst_on_one_connection() -> None:
+    """A proxy between the members can limit their connections."""
+    with Cluster(["martlet"] * 2) as cluster, HTTP2Client(cluster.members[1].endpoint) as client:
+        cluster.move_leader(cluster.members[0])
+        before = descriptor_count(cluster.members[1])
+        renew(cluster.members[0], client, 1, 20)
+        count = descriptor_count(cluster.members[1]) - before
+        check("one stream needs one connection, as in etcd", count <= 1 + 5, count)
 
 
 def test_followers_close_their_connections_to_a_former_leader() -> None:
@@ -93,3 +166,40 @@ def test_renewals_do_not_wait_for_a_frozen_leader() -> None:
                 client.flush()
             responses = [response for client, stream in streams for response in client.finish(stream).messages("Lease/LeaseKeepAlive")]
         check("the next leader serves all renewals", [response.get("TTL") for response in responses] == [600] * len(streams), len(responses))
+
+
+@contextlib.contextmanager
+def dropped_requests(count: int, method: str) -> Iterator[tuple]:
+    """Starts calls for a lease at a follower. A proxy drops the first 768, and forwards all later ones."""
+    with DroppingProxies() as proxies, contextlib.closing(Cluster(["martlet"] * 2, Settings(heartbeat=100, election=1000), proxies)) as cluster:
+        proxies.thread.start()
+        cluster.start().move_leader(cluster.members[0])
+        cluster.call("Lease/LeaseGrant", ID=1, TTL=600)
+        with HTTP2Client(cluster.members[1].endpoint) as client:
+            proxies.drops = True
+            streams = [client.open(headers(client.grpc_fields(method)), message(b"\x08\x01"), ends=True) for _ in range(count)]
+            client.flush()
+            assert client.wait(lambda: len(proxies.dropped) >= min(count, 768))
+            proxies.drops = False
+            yield proxies, client, streams
+
+
+def test_dropped_requests_do_not_block_the_others() -> None:
+    """etcd has no limit of forwarded requests. The calls time out after 7 s, and so before the dropped requests."""
+    with dropped_requests(1000, "Lease/LeaseTimeToLive") as (_, client, streams):
+        count = sum(client.finish(stream).grpc_status == (0, "") for stream in streams[768:])
+        check("the later calls succeed", count == 1000 - 768, count)
+        check("the first request is repeated", client.finish(streams[0]).grpc_status == (0, ""), streams[0])
+
+
+def test_a_dropped_renewal_is_repeated_before_its_call_times_out() -> None:
+    with dropped_requests(1, "Lease/LeaseKeepAlive") as (_, client, streams):
+        responses = client.finish(streams[0]).messages("Lease/LeaseKeepAlive")
+        check("the lease is renewed", [response.get("TTL") for response in responses] == [600], streams[0])
+
+
+def test_dropped_requests_end_with_their_client() -> None:
+    """Only a renewal has a timeout below 10 s."""
+    with dropped_requests(100, "Lease/LeaseTimeToLive") as (proxies, client, _):
+        client.close()
+        check("the follower closes their connections", wait_until(lambda: not proxies.dropped, 8), len(proxies.dropped))

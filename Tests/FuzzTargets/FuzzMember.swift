@@ -78,6 +78,7 @@ final class FuzzMember: ReplicaEnvironment {
     func run(_ job: InstallJob) { results.put(job.run(disk: disk)) }
     func send(_ messages: [RaftMessage]) { self.messages += messages }
     func send(_ request: PeerRequest) { requests.append(request) }
+    func cancelPeerRequests(_ numbers: [UInt64]) {}
 
     /// Only members that do not exist need a snapshot, because no log is long enough to be compacted.
     func sendSnapshot(_ snapshot: StoreSnapshot, _ message: RaftMessage, to member: MemberID, _ token: RequestToken) {

@@ -35,11 +35,13 @@ import Testing
         poller.close()
     }
 
-    private func send(count: Int = 1, timeoutMilliseconds: Int64 = 60_000, group: ConnectionGroup = .common) throws {
+    private func send(
+        count: Int = 1, timeoutMilliseconds: Int64 = 60_000, group: ConnectionGroup = .common, tag: UInt64? = nil
+    ) throws {
         let endpoint = try #require(HTTPEndpoint(Bytes(text: "http://127.0.0.1:\(listener.port)")))
         poller.adopt()
         var request = HTTPClientRequest(path: "/", timeoutMilliseconds: timeoutMilliseconds)
-        request.group = group
+        (request.group, request.tag) = (group, tag)
         for _ in 0..<count {
             client.send(request, to: endpoint).assumeIsolated().whenComplete { [self] result in
                 connectionCounts.append(client.connectionCount)
@@ -180,6 +182,54 @@ import Testing
         #expect(client.connectionCount == 3 && connection.isClosed())
         _ = try serve(untilResultCount: 14)
         #expect(results.suffix(3) == ["204", "204", "204"])
+    }
+
+    @Test(arguments: [false, true]) func aCancelledRequestKeepsItsConnectionOnlyIfTheServerResponds(responds: Bool)
+        throws
+    {
+        defer { stop() }
+        let connection = try busyConnection()
+        respond(connection)
+        try wait(dials: false) { results.count == 1 }
+        try send(tag: 1)
+        try wait(dials: false) { connection.message(withinMilliseconds: 0) != nil }
+        if responds { respond(connection) }
+        client.cancelRequests(tagged: [1])
+        try wait(dials: false) { results.count == 2 }
+        #expect(results[1] == (responds ? "204" : "cancelled") && client.connectionCount == (responds ? 1 : 0))
+    }
+
+    /// A distant server needs more than a second for each response.
+    @Test func aCancelledRequestKeepsAConnectionLongerIfItsDialWasSlow() throws {
+        defer { stop() }
+        listener.startListening(backlog: 128)
+        try send(tag: 1)
+        try pause(milliseconds: 1500)
+        var connection: RawConnection?
+        try wait(dials: true) {
+            connection = connection ?? listener.accept(withinMilliseconds: 0)
+            return connection?.message(withinMilliseconds: 0) != nil
+        }
+        let start = Poller.time()
+        client.cancelRequests(tagged: [1])
+        try wait(dials: false) { results == ["cancelled"] }
+        #expect(Poller.time() - start > 1_200_000_000)
+    }
+
+    private func pause(milliseconds: UInt64) throws {
+        let end = Poller.time() + milliseconds * 1_000_000
+        try wait(dials: false) { Poller.time() >= end }
+    }
+
+    @Test func theDialsOfCancelledRequestsContinueUpToALimit() throws {
+        defer { stop() }
+        try send()
+        for (tag, count) in [(1, 151), (2, 301), (3, 351), (4, 351)] {
+            try send(count: 150, tag: UInt64(tag))
+            #expect(client.connectionCount == count)
+            client.cancelRequests(tagged: [UInt64(tag)])
+            #expect(results == Array(repeating: "cancelled", count: 150 * tag))
+        }
     }
 
     @Test func aFailedDialEndsNoLaterRequest() throws {

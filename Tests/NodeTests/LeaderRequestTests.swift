@@ -40,7 +40,9 @@ import Testing
         follower.advance(milliseconds: 400)
         #expect(follower.requests.isEmpty)
         cluster.advance(milliseconds: 7100)
-        #expect(tokens.allSatisfy { follower.reply(to: $0) == .failure(.timeout) })
+        // The loss probes of six seconds have reached the leader, which does not know the lease.
+        let served = tokens.filter { follower.reply(to: $0) != .failure(.timeout) }
+        #expect(served == Array(tokens.dropFirst(PeerRequest.maxForwardedCount).prefix(60)))
     }
 
     @Test func attemptsAtAFormerLeaderDelayNoOthers() throws {
@@ -57,6 +59,36 @@ import Testing
         leader.pump()
         cluster.settle()
         #expect(try follower.reply(to: next)?.get() != nil)
+    }
+
+    @Test func lostAttemptsAreRepeatedOnceALossProbeSucceeds() throws {
+        let cluster = try TestCluster.ready()
+        defer { cluster.close() }
+        let follower = try cluster.followers()[0]
+        let tokens = renew(count: 1000, at: follower)
+        let lost = exchange(&follower.requests, with: []).map(\.number)
+        cluster.advance(milliseconds: 900)
+        #expect(!tokens.contains(where: follower.hasResponse))
+        follower.advance(milliseconds: 100)
+        try #require(follower.requests.count == 1 && follower.cancelledRequests.isEmpty)
+        let probe = follower.requests.removeLast()
+        follower.node.peerRequests.completed(probe.number, .success(.leaseRenewed(ttlSeconds: 5)))
+        cluster.advance(milliseconds: 200)
+        #expect(follower.cancelledRequests == lost)
+        #expect(tokens.allSatisfy { (try? follower.reply(to: $0)?.get()) != nil })
+    }
+
+    @Test func abandonedAttemptsEndAfterASecond() throws {
+        let cluster = try TestCluster.ready()
+        defer { cluster.close() }
+        let follower = try cluster.followers()[0]
+        let tokens = renew(count: 4, at: follower)
+        let numbers = exchange(&follower.requests, with: []).map(\.number)
+        for token in tokens.dropLast() { follower.node.cancel(token) }
+        cluster.advance(milliseconds: 900)
+        #expect(follower.cancelledRequests.isEmpty)
+        cluster.advance(milliseconds: 200)
+        #expect(follower.cancelledRequests == numbers.dropLast())
     }
 
     @Test func cancelledRequestsAreNeitherSentNorRepeated() throws {

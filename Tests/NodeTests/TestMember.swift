@@ -37,6 +37,7 @@ final class TestMember {
     /// All messages to other members in the order in which they were sent, until they are removed.
     var sent: [RaftMessage] = []
     var requests: [PeerRequest] = []
+    var cancelledRequests: [UInt64] = []
     /// The other members in the last `peersChanged` effect.
     private(set) var peers: [Peer] = []
     /// All responses, in the order in which they were sent.
@@ -132,6 +133,7 @@ final class TestMember {
                 transfers.append(Transfer(to: member, message: message, snapshot: snapshot, token: token))
             case .peersChanged(let peers): self.peers = peers
             case .peerRequest(let request): requests.append(request)
+            case .cancelPeerRequests(let numbers): cancelledRequests += numbers
             case .respond(let token, let result): replies.append((token, result))
             case .ready: readyCount += 1
             case .stop(let error): stops.append(error)

@@ -84,7 +84,10 @@ import Testing
         raw.request("POST", "/raft", urls: "\(url.text),\(otherURL.text)")
         #expect(raw.message() != nil && client.record.lines("added new remote peer") == 1)
         send(1, at: [url, otherURL])
-        try busyConnection(of: listener).close()
+        let failing = try busyConnection(of: listener)
+        // One failure of this duration weighs as much as many ordinary ones.
+        clock.advance(nanoseconds: 32_000_000_000)
+        failing.close()
         let connection = try busyConnection(of: other)
         send(2, at: [url, otherURL])
         let first = try busyConnection(of: listener)
@@ -183,10 +186,10 @@ import Testing
         client.stop()
     }
 
-    @Test func laterRequestsSkipASilentURL() throws {
+    @Test func fewRequestsAlwaysBeginAtTheFirstURL() throws {
         let version = HTTPResponse(200, body: Bytes(text: #"{"etcdserver":"3.6.0"}"#))
         let other = try TestPeer(0xA2, respond: { $0.respond(version) })
-        let member = try TestPeer(0xA3) { $0.responseTimeoutMilliseconds = 2000 }
+        let member = try TestPeer(0xA3) { $0.responseTimeoutMilliseconds = 1000 }
         let urls = [url, other.url]
         member.transport.setPeers([Peer(id: other.id, peerURLs: urls)], removed: [])
         for number: UInt64 in 1...2 {
@@ -197,7 +200,7 @@ import Testing
         member.stop()
         var lines: [String?] = []
         while let connection = listener.accept(withinMilliseconds: 0) { lines.append(connection.message()?.line) }
-        #expect(lines.count { $0 == "GET /version HTTP/1.1" } == 1)
+        #expect(lines.count { $0 == "GET /version HTTP/1.1" } == 2)
     }
 
     @Test func aStopEndsARequestWithManyURLs() throws {

@@ -60,6 +60,7 @@ import Testing
             _ snapshot: StoreSnapshot, _ message: RaftMessage, to member: MemberID, _ token: RequestToken
         ) {}
         func send(_ request: PeerRequest) {}
+        func cancelPeerRequests(_ numbers: [UInt64]) {}
         func connect(to peers: [Peer], removed: [MemberID]) {}
         func report(_ event: NodeEvent) {}
         func serveProbes() {}

@@ -146,6 +146,21 @@
     /// A call that is cancelled during its put deletes its key, with which another call may own the lock.
     case cancellationUnlocks
 
+    // MARK: Forwarded requests
+
+    /// Lost requests to the leader block the others until their timeout.
+    case lostAttemptsStay
+    /// Requests to a slow leader count as lost, and are repeated on new connections.
+    case slowAttemptsRepeated
+    /// Requests to the leader keep their connections after their clients have gone.
+    case abandonedAttemptsStay
+    /// After a timeout at the leader's first URL, an outdated URL decides that a lease does not exist.
+    case rejectionOverridesTimeout
+    /// One error at the leader's first URL sends all requests to the next one.
+    case rareErrorsBeginDetours
+    /// Requests continue to use a leader's second URL after the first one works again.
+    case detoursNeverEnd
+
     // MARK: Users
 
     /// Members do not update the combined permissions of a user when a role changes.

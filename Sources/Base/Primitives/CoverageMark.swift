@@ -101,6 +101,14 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case nodeRevocationPostponed
     /// A request to the leader was repeated, because the leader gave no usable response.
     case nodeLeaderRequestRetried
+    /// A request to the leader was cancelled, because a much later one had succeeded.
+    case nodeLeaderRequestLost
+    /// A request to the leader was cancelled, because its client had gone.
+    case nodeLeaderRequestAbandoned
+    /// A request to the leader exceeded the limit, to show whether the earlier ones are lost.
+    case nodeLeaderProbed
+    /// Requests began to skip the leader's first URL, because too many waited for its failures.
+    case peerDetourBegan
     /// A member became the leader while its own request to the leader was pending.
     case nodeBecameLeaderDuringRequest
     /// A proposal waited for a leader.

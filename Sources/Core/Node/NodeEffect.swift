@@ -31,6 +31,8 @@ package enum NodeEffect {
     case peersChanged([Peer])
     /// Send a request to another member. Result: `PeerRequests.completed`.
     indirect case peerRequest(PeerRequest)
+    /// End the requests with these numbers, and close their connections. Their results are ignored.
+    case cancelPeerRequests([UInt64])
     /// Respond to a request.
     case respond(RequestToken, Result<EncodedResponse, EtcdError>)
     /// Respond to a client's call. Result, once the body is no longer used: `JobResult.charge`.

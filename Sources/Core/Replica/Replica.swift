@@ -140,6 +140,7 @@ package final class Replica {
             environment.sendSnapshot(snapshot, message, to: member, token)
         case .peersChanged(let peers): environment.connect(to: peers, removed: node.applier.cluster.removedMembers)
         case .peerRequest(let request): environment.send(request)
+        case .cancelPeerRequests(let numbers): environment.cancelPeerRequests(numbers)
         case .respond(let token, let result): respond(token, result)
         case .respondLarge(let token, let response): services.respond(to: token, response)
         case .discardResponses(let token): services.discardResponses(token)
@@ -188,6 +189,8 @@ package protocol ReplicaEnvironment: AnyObject {
     func sendSnapshot(_ snapshot: StoreSnapshot, _ message: RaftMessage, to member: MemberID, _ token: RequestToken)
     /// Sends a request to another member. Result: `PeerEvent.responded`.
     func send(_ request: PeerRequest)
+    /// Ends the requests with these numbers, and closes their connections.
+    func cancelPeerRequests(_ numbers: [UInt64])
     /// Replaces the list of all other members. Connections to members that are not in it are closed after their pending
     /// messages are sent.
     ///

@@ -29,6 +29,8 @@ package struct HTTPClientRequest: Sendable {
     /// is unknown whether the request was processed.
     package var isRepeatable = true
     package var group = ConnectionGroup.common
+    /// Identifies the request in `HTTPClient.cancelRequests`.
+    package var tag: UInt64?
 
     package init(path: String, timeoutMilliseconds: Int64) {
         self.path = path
@@ -88,6 +90,11 @@ package final class HTTPClient {
             pool.failWaitingRequests(.cancelled)
             for connection in pool.connections.values { connection.fail(HTTPClientError.cancelled) }
         }
+    }
+
+    /// Fails some requests with `cancelled`, and closes the connections on which they were sent.
+    package func cancelRequests(tagged tags: Set<UInt64>) {
+        for pool in pools.values { pool.cancelRequests { $0.tag.map(tags.contains) == true } }
     }
 
     // MARK: Requests

@@ -42,6 +42,13 @@ final class HTTPClientConnection: ChannelInboundHandler {
     private var hasBeenIdle = false
     private var isClosed = false
     private var timer: Scheduled<Void>?
+    private let dialTime = NIODeadline.now()
+    /// Time from the sending of a cancelled request in which its response still saves the connection: a second, and
+    /// the duration of the handshakes. Impatient clients would otherwise need a new connection for each request.
+    private var graceTime = TimeAmount.seconds(1)
+
+    /// The request that waits for its response.
+    var request: HTTPClientRequest? { exchange?.request }
 
     /// Maximum idle time of a connection. It is shorter than that of the server (`requestTimeoutMilliseconds`), so that
     /// the server rarely closes a connection while a request is being sent.
@@ -73,6 +80,14 @@ final class HTTPClientConnection: ChannelInboundHandler {
     func becomeIdle() {
         hasBeenIdle = true
         close(after: Self.maxIdleTime, .closed)
+    }
+
+    /// Fails the request with `cancelled`, unless its response arrives within the grace time.
+    func cancelRequest() {
+        guard context != nil, let end = exchange.map({ $0.sendTime + graceTime }), end > .now() else {
+            return fail(HTTPClientError.cancelled)
+        }
+        close(after: end - .now(), .cancelled)
     }
 
     func close() { fail(HTTPClientError.closed) }
@@ -109,11 +124,12 @@ final class HTTPClientConnection: ChannelInboundHandler {
     func channelActive(context: ChannelHandlerContext) {
         guard !isClosed else { return context.close(promise: nil) }
         (self.context, cancelDial) = (context, nil)
+        graceTime += .now() - dialTime
         if exchange == nil { pool.release(self) } else { write() }
     }
 
     private func write() {
-        guard let context, let request = exchange?.request else { return }
+        guard let context, let request else { return }
         let head = HTTPClient.head(
             request.method, request.path, pool.endpoint, request.fields, bodyByteCount: request.body?.count)
         context.write(wrapOutboundOut(.head(head)), promise: nil)

@@ -35,7 +35,7 @@ final class HTTPConnectionPool {
     private(set) var connections: [ObjectIdentifier: HTTPClientConnection] = [:]
     /// The idle connections, the most recently used last.
     private(set) var idle: [HTTPClientConnection] = []
-    /// The connecting connections without a request.
+    /// The connecting connections on which the waiting requests rely.
     private var dials: [ObjectIdentifier: Dial] = [:]
     /// Empty while a connection is idle.
     private var waiting = Deque<WaitingRequest>()
@@ -126,6 +126,26 @@ final class HTTPConnectionPool {
         let share = min((waiting.count + otherCount) / (otherCount + 1), max(0, waiting.count - dials.count))
         let count = waiting.prefix(share).count { $0.number <= max(dial.requestCount, lastRefusedNumber) }
         return (0..<count).compactMap { _ in nextRequest() }
+    }
+
+    /// Fails some requests with `cancelled`, and closes the connections on which they were sent.
+    ///
+    /// As in Go, the dial of a waiting request continues, so that slow handshakes complete. It may also hang, so later
+    /// requests rely on it only if the pool has too many connections.
+    func cancelRequests(where isCancelled: (HTTPClientRequest) -> Bool) {
+        let cancelled = waiting.filter { isCancelled($0.request) }
+        waiting.removeAll { isCancelled($0.request) }
+        let numbers = Set(cancelled.map(\.number))
+        for (id, dial) in dials where numbers.contains(dial.requestCount) {
+            if dials.count > waiting.count, connections.count - dials.count < client.maxIdleCount { dials[id] = nil }
+        }
+        for request in cancelled {
+            request.timeout.cancel()
+            request.promise.fail(HTTPClientError.cancelled)
+        }
+        for connection in connections.values where connection.request.map(isCancelled) == true {
+            connection.cancelRequest()
+        }
     }
 
     func failWaitingRequests(_ error: HTTPClientError) {

@@ -26,6 +26,8 @@ enum PeerRequests {
         case .promote: httpRequest.maxResponseByteCount = maxMemberListByteCount
         case .version, .hashKV: break
         }
+        // An etcd leader closes the connection of a dropped renewal after this time, which leaves time for a retry.
+        if case .renewLease = request.kind { httpRequest.timeoutMilliseconds = hub.settings.readTimeoutMilliseconds }
         // The response can contain all keys of a lease.
         if case .leaseTimeToLive(let message) = request.kind, message.keys {
             httpRequest.maxResponseByteCount = 1 << 30
@@ -34,6 +36,7 @@ enum PeerRequests {
         if request.kind.isRepeatable, link?.detour.takeTrial(now: now) == true {
             proceed(request, httpRequest, PeerAttempts(request, route: .trial, now: now), hub) { _ in }
         }
+        httpRequest.tag = request.number
         let attempts = PeerAttempts(request, route: link?.detour.route(now: now) ?? .direct, now: now)
         proceed(request, httpRequest, attempts, hub) { hub.sink(.responded(request.number, $0)) }
     }
@@ -47,16 +50,16 @@ enum PeerRequests {
         var httpRequest = httpRequest
         httpRequest.isRepeatable = attempts.reusesConnection
         hub.client.send(httpRequest, to: endpoint).assumeIsolated().whenComplete { [httpRequest] outcome in
-            let result: Result<PeerResponse, PeerRequestError>
-            switch outcome {
-            case .failure(HTTPClientError.cancelled):
-                return completion(.failure(.unreachable("the leader has changed")))
-            case .failure(let error): result = .failure(.unreachable(HTTPClient.describe(error)))
-            case .success(let response): result = request.kind.result(status: response.status, body: response.body)
-            }
-            let link = hub.link(request.to)
+            let (link, now) = (hub.link(request.to), hub.settings.clock.monotonicNanoseconds())
             var (attempts, detour) = (attempts, link?.detour ?? PeerDetour())
-            attempts.completed(result, &detour, now: hub.settings.clock.monotonicNanoseconds())
+            switch outcome {
+            case .failure(HTTPClientError.cancelled): return completion(.failure(.unreachable("context canceled")))
+            case .failure(HTTPClientError.timeout): attempts.timedOut(now: now)
+            case .failure(let error):
+                attempts.completed(.failure(.unreachable(HTTPClient.describe(error))), &detour, now: now)
+            case .success(let response):
+                attempts.completed(request.kind.result(status: response.status, body: response.body), &detour, now: now)
+            }
             link?.detour = detour
             proceed(request, httpRequest, attempts, hub, completion: completion)
         }

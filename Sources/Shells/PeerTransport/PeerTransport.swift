@@ -100,6 +100,11 @@ package final class PeerTransport: Sendable {
         perform { PeerRequests.send(request, $0) }
     }
 
+    /// Fails the requests with these numbers, and closes their connections.
+    package func cancelRequests(_ numbers: [UInt64]) {
+        perform { $0.client.cancelRequests(tagged: Set(numbers)) }
+    }
+
     /// Fails the repeatable requests that were forwarded to former leaders and closes their connections, after
     /// `formerLeaderMilliseconds`. The requests to the new leader need the descriptors, here and on the former leader.
     package func leaderChanged(to leader: MemberID) {
@@ -130,7 +135,8 @@ package struct PeerTransportSettings: Sendable {
 
     /// Minimum time between two connection attempts for the same stream, in milliseconds.
     package var dialPauseMilliseconds: Int64 = 100
-    /// Maximum time without data on a stream, in milliseconds. Then the connection counts as lost.
+    /// Maximum time in milliseconds without data on a stream, or without the response to a renewal. Then the connection
+    /// counts as lost.
     package var readTimeoutMilliseconds: Int64 = 5000
     /// Interval between link heartbeats, in milliseconds.
     package var heartbeatMilliseconds: Int64 = 1667

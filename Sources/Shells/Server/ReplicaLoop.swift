@@ -256,6 +256,7 @@ extension ReplicaLoop: ReplicaEnvironment {
     }
 
     func send(_ request: PeerRequest) { peers.send(request) }
+    func cancelPeerRequests(_ numbers: [UInt64]) { peers.cancelRequests(numbers) }
 
     func connect(to others: [Peer], removed: [MemberID]) {
         peers.setPeers(others, removed: removed)

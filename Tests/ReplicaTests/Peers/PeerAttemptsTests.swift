@@ -8,33 +8,33 @@ import Testing
 /// The choice among the URLs of a member.
 @Suite final class PeerAttemptsTests {
     private var detour = PeerDetour()
-    private var now: UInt64 = 0
-    private var attemptNanoseconds: UInt64 = 0
+    private var now: UInt64 = 100_000_000_000
+    /// The time between the start of a request and the results of its attempts.
+    private var requestNanoseconds: UInt64 = 0
 
     /// Runs a request to the hosts a, b and c. Returns the hosts of the attempts, and the final status.
     ///
-    /// - Parameter statuses: The status of each host's response; 0 for none.
+    /// - Parameter statuses: The status of each host's response; 0 for an error, and 1 for a timeout.
     private func run(
-        _ statuses: [Int], _ kind: PeerRequest.Kind = .renewLease(LeaseID(1)), text: String = "", isTrial: Bool = false,
-        meanwhile: () throws -> Void = {}
+        _ statuses: [Int], _ kind: PeerRequest.Kind = .renewLease(LeaseID(1)), text: String = "", isTrial: Bool = false
     ) throws
         -> String
     {
         let urls = ["a", "b", "c"].prefix(statuses.count).map { Bytes(text: "http://\($0):1") }
         let request = PeerRequest(number: 1, to: MemberID(2), peerURLs: urls, kind: kind)
-        var attempts = PeerAttempts(request, route: isTrial ? .trial : detour.route(now: now), now: now)
-        try meanwhile()
+        let route = isTrial ? .trial : detour.route(now: now)
+        var attempts = PeerAttempts(request, route: route, now: now - requestNanoseconds)
         var hosts = ""
         while let endpoint = attempts.endpoint {
             hosts += endpoint.authority.prefix(1)
+            let status = statuses[try #require(urls.firstIndex { HTTPEndpoint($0) == endpoint })]
             let result: Result<PeerResponse, PeerRequestError> =
-                switch statuses[try #require(urls.firstIndex { HTTPEndpoint($0) == endpoint })] {
+                switch status {
                 case 0: .failure(.unreachable("0"))
                 case 200: .success(.leaseRenewed(ttlSeconds: 1))
-                case let status: .failure(.rejected(status: status, text: text))
+                default: .failure(.rejected(status: status, text: text))
                 }
-            now += attemptNanoseconds
-            attempts.completed(result, &detour, now: now)
+            if status == 1 { attempts.timedOut(now: now) } else { attempts.completed(result, &detour, now: now) }
         }
         switch attempts.result {
         case .success: return "\(hosts) 200"
@@ -44,7 +44,7 @@ import Testing
 
     @Test(arguments: [
         ([200, 404, 404], "a 200"), ([404, 200, 200], "a 404"), ([503, 0, 200], "abc 200"),
-        ([412, 404, 200], "ab 404"), ([0, 503, 400], "abc 400"),
+        ([412, 404, 200], "ab 404"), ([0, 503, 400], "abc 400"), ([1, 404, 200], "abc 200"), ([1, 404], "ab i/o"),
     ])
     func theFirstConclusiveResponseDecides(statuses: [Int], expected: String) throws {
         #expect(try run(statuses) == expected)
@@ -59,17 +59,41 @@ import Testing
         #expect(try run([503, 0], text: PeerAPI.overloadText) == "a 503")
     }
 
-    @Test func afterAFastFailureOnlyASuccessBeginsADetour() throws {
-        for _ in 0..<2 { #expect(try run([0, 404, 200]) == "ab 404") }
-        #expect(try run([0, 0, 200]) == "abc 200")
+    /// Runs requests whose failures take two seconds, until a detour begins. Returns their number.
+    @discardableResult
+    private func beginDetour(_ statuses: [Int]) throws -> Int? {
+        requestNanoseconds = 2 * PeerDetour.intervalNanoseconds
+        defer { requestNanoseconds = 0 }
+        return try (1...1000).first { _ in
+            _ = try run(statuses)
+            return detour.route(now: now) != .direct
+        }
+    }
+
+    private func takeTrial() -> Bool { detour.takeTrial(now: now) }
+
+    @Test(arguments: [200, 404]) func manySlowFailuresBeginADetour(status: Int) throws {
+        #expect(try beginDetour([0, 0, status]) == 16)
         #expect(try run([0, 0, 404]) == "c 404")
+        #expect(try [run([200, 0, 0]), run([200, 200, 200])] == ["ca 200", "a 200"])
+        try beginDetour([0, 0, status])
         #expect(try run([0, 200]) == "ab 200", "the member has lost a URL")
-        #expect(try run([200, 0]) == "ba 200")
-        #expect(try run([200, 200]) == "a 200")
+    }
+
+    @Test func fastFailuresAndRejectionsAfterTimeoutsBeginNoDetour() throws {
+        for _ in 0..<1000 { #expect(try run([0, 200]) == "ab 200") }
+        #expect(try beginDetour([1, 404]) == nil)
+    }
+
+    @Test func aDetourNeedsAFifthOfTheRecentRequests() throws {
+        for _ in 0..<1000 { _ = try run([200, 200]) }
+        now += PeerDetour.intervalNanoseconds
+        for _ in 0..<400 { _ = try run([200, 200]) }
+        #expect(try beginDetour([0, 200]) == 100)
     }
 
     @Test(arguments: [200, 404]) func aDetourEndsWhenATrialHasAResponse(status: Int) throws {
-        #expect(try run([0, 200]) == "ab 200")
+        try beginDetour([0, 200])
         for _ in 0..<3 {
             now += PeerDetour.intervalNanoseconds - 1
             #expect(!takeTrial())
@@ -80,21 +104,8 @@ import Testing
         #expect(try [run([status, 200], isTrial: true), run([status, 200])] == ["a \(status)", "a \(status)"])
     }
 
-    private func takeTrial() -> Bool { detour.takeTrial(now: now) }
-
-    @Test func oneLostRequestBeginsNoDetourWithARejection() throws {
-        attemptNanoseconds = PeerDetour.intervalNanoseconds
-        #expect(try run([0, 404], meanwhile: { _ = try run([200, 404]) }) == "ab 404")
-        #expect(try run([200, 404]) == "a 200")
-    }
-
-    @Test func afterASlowFailureARejectionBeginsADetour() throws {
-        attemptNanoseconds = PeerDetour.intervalNanoseconds
-        #expect(try [run([0, 404]), run([0, 404])] == ["ab 404", "b 404"])
-    }
-
     @Test func anUnusedDetourEnds() throws {
-        #expect(try run([0, 200]) == "ab 200")
+        try beginDetour([0, 200])
         now += 2 * PeerDetour.intervalNanoseconds
         #expect(!takeTrial() && detour.route(now: now) == .direct)
     }

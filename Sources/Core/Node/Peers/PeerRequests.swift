@@ -8,8 +8,8 @@ internal import Raft
 /// An HTTP request to another member, in addition to Raft's messages (etcd v3.6
 /// `server/etcdserver/api/etcdhttp/peer.go`, `server/lease/leasehttp`).
 ///
-/// Each request leads to exactly one call of `PeerRequests.completed`. The shell tries the next URL if one does not
-/// respond within a few seconds.
+/// Each request leads to exactly one call of `PeerRequests.completed`, unless the core cancels it. The shell tries the
+/// next URL if one does not respond within a few seconds.
 package struct PeerRequest: Sendable {
     /// The endpoint and its parameters.
     package enum Kind: Sendable {
@@ -23,6 +23,9 @@ package struct PeerRequest: Sendable {
         case leaseTimeToLive(LeaseTimeToLiveRequest)
         /// `POST /members/promote/<id>`.
         case promote(MemberID, userToken: Bytes? = nil)
+
+        /// Whether a second delivery of the request has no effect.
+        package var isRepeatable: Bool { if case .promote = self { false } else { true } }
     }
 
     /// Maximum number of requests that a follower forwards to its leader at a time. Each request needs a connection. A
@@ -83,12 +86,21 @@ package final class PeerRequests {
         self.state = state
     }
 
-    /// Sends a request to a member. The completion is called once, unless the member stops before.
+    /// The number of the next request.
+    var nextNumber: UInt64 { lastNumber + 1 }
+
+    /// Sends a request to a member. The completion is called once, unless the request is cancelled or the member stops.
     func send(_ kind: PeerRequest.Kind, to member: ClusterMember, completion: @escaping Completion) {
         lastNumber += 1
         completions[lastNumber] = completion
         let request = PeerRequest(number: lastNumber, to: member.id, peerURLs: member.peerURLs, kind: kind)
         state.emit(.peerRequest(request))
+    }
+
+    /// Ends the requests with these numbers, without calling their completions.
+    func cancel(_ cancelled: [UInt64]) {
+        for number in cancelled { completions[number] = nil }
+        if !cancelled.isEmpty { state.emit(.cancelPeerRequests(cancelled)) }
     }
 
     /// Handles the response to a request, or its failure.
@@ -103,10 +115,12 @@ package final class PeerRequests {
 /// `PromoteMember`).
 ///
 /// ```
-/// ready ──> sent ──> completed
+///   ┌──── lost ────┐
+/// ready ────────> sent ──> completed
 ///   └── retries <──┘
 /// ```
-/// Each attempt needs a connection to the leader, so their number is limited (`PeerRequest.maxForwardedCount`).
+/// Each attempt needs a connection to the leader, so their number is limited (`PeerRequest.maxForwardedCount`). Only
+/// the loss probes of `ForwardingWindow` exceed the limit.
 final class LeaderRequests: Component {
     /// The end of a forwarded request.
     enum Outcome {
@@ -149,9 +163,8 @@ final class LeaderRequests: Component {
     private var deadlines = Heap<Timer>()
     /// The times of the next attempts, in order.
     private var retries: Deque<Timer> = []
-    /// Numbers of attempts in progress, by member. Attempts at a silent former leader therefore do not delay new
-    /// requests.
-    private var attemptCounts: [MemberID: Int] = [:]
+    /// The attempts in progress, by member. Attempts at a silent former leader therefore do not delay new requests.
+    private var windows: [MemberID: ForwardingWindow] = [:]
 
     init(_ state: NodeState, peerRequests: PeerRequests) {
         self.state = state
@@ -195,14 +208,14 @@ final class LeaderRequests: Component {
 
     var nextDeadline: UInt64 {
         let timer = min(deadlines.min?.time ?? .max, retries.first?.time ?? .max)
-        if ready.isEmpty { return timer }
-        guard let leader = remoteLeader else { return state.isLeader ? 0 : timer }
-        return hasRoom(at: leader.id) ? 0 : timer
+        if ready.isEmpty && windows.isEmpty { return timer }
+        guard let leader = remoteLeader else { return state.isLeader && !ready.isEmpty ? 0 : timer }
+        return !ready.isEmpty && hasRoom(at: leader.id) ? 0 : min(timer, windows[leader.id]?.nextReviewTime ?? .max)
     }
 
     private func hasRoom(at member: MemberID) -> Bool {
         let share = Self.leaderConnectionCount / max(1, state.applier.cluster.members.count - 1)
-        return attemptCounts[member] ?? 0 < min(PeerRequest.maxForwardedCount, share)
+        return windows[member]?.count ?? 0 < min(PeerRequest.maxForwardedCount, share)
     }
 
     /// Rejects the requests that have timed out.
@@ -219,22 +232,49 @@ final class LeaderRequests: Component {
             retries.removeFirst()
             if requests[first.number] != nil { ready.append(first.number) }
         }
-        if ready.isEmpty { return }
-        if state.isLeader {
+        if ready.isEmpty && windows.isEmpty { return }
+        if state.isLeader, !ready.isEmpty {
             reached(.nodeBecameLeaderDuringRequest)
             for number in exchange(&ready, with: []) { _ = take(number)?.complete(.isLeader) }
         } else if let leader = remoteLeader {
-            while hasRoom(at: leader.id), let number = ready.popFirst() {
-                guard let kind = requests[number]?.kind else { continue }
-                attemptCounts[leader.id, default: 0] += 1
-                peerRequests.send(kind, to: leader) { [unowned self] in attemptEnded(number, at: leader.id, $0) }
-            }
+            while hasRoom(at: leader.id), sendNext(to: leader) {}
+            if state.now >= windows[leader.id]?.nextReviewTime ?? .max { review(leader) }
         }
     }
 
-    private func attemptEnded(_ number: UInt64, at member: MemberID, _ result: Result<PeerResponse, PeerRequestError>) {
-        attemptCounts[member]? -= 1
-        if attemptCounts[member] == 0 { attemptCounts[member] = nil }
+    /// Begins an attempt of the first ready request. Returns false if there is none.
+    private func sendNext(to leader: ClusterMember) -> Bool {
+        while let request = ready.popFirst() {
+            guard let kind = requests[request]?.kind else { continue }
+            let (number, member) = (peerRequests.nextNumber, leader.id)
+            windows[member, default: ForwardingWindow()].add(
+                .init(number: number, request: request, isRepeatable: kind.isRepeatable, startTime: state.now))
+            peerRequests.send(kind, to: leader) { [unowned self] in attemptEnded(number, at: member, $0) }
+            return true
+        }
+        return false
+    }
+
+    /// Cancels lost and abandoned attempts, and sends a loss probe if the window stays full.
+    ///
+    /// Lost requests queue behind the others: if they are always slow, they would fill the window again.
+    private func review(_ leader: ClusterMember) {
+        let cancelled =
+            windows[leader.id]?.review(now: state.now, needsRoom: !ready.isEmpty) { requests[$0.request] == nil } ?? []
+        if windows[leader.id]?.count == 0 { windows[leader.id] = nil }
+        peerRequests.cancel(cancelled.map(\.number))
+        ready += cancelled.map(\.request).filter { requests[$0] != nil }
+        if !hasRoom(at: leader.id), sendNext(to: leader) { reached(.nodeLeaderProbed) }
+        while hasRoom(at: leader.id), sendNext(to: leader) {}
+    }
+
+    private func attemptEnded(_ attempt: UInt64, at member: MemberID, _ result: Result<PeerResponse, PeerRequestError>)
+    {
+        let succeeded = if case .success = result { true } else { false }
+        guard let number = windows[member]?.remove(attempt, succeeded: succeeded).request else {
+            unreachable("an attempt is in a window")
+        }
+        if windows[member]?.count == 0 { windows[member] = nil }
         guard let request = requests[number] else { return }
         if request.complete(.response(result)) {
             take(number)

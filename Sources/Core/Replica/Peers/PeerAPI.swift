@@ -267,9 +267,6 @@ extension Node {
 /// The HTTP form of the core's requests to other members (etcd v3.6 `server/lease/leasehttp/http.go`,
 /// `server/etcdserver/{cluster_util,corrupt}.go`). `PeerAPI` is the other side.
 extension PeerRequest.Kind {
-    /// Whether a second delivery of the request has no effect.
-    package var isRepeatable: Bool { if case .promote = self { false } else { true } }
-
     /// Returns the HTTP request.
     ///
     /// - Parameter clusterID: The cluster of the requester.

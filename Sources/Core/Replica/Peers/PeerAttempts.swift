@@ -5,20 +5,21 @@ internal import Primitives
 /// The attempts of one `PeerRequest` at the URLs of a member.
 ///
 /// As in etcd, the first URL with a conclusive response decides (v3.6 `server/etcdserver/v3_server.go`, `LeaseRenew`).
+/// Times are in nanoseconds of the monotonic clock.
 package struct PeerAttempts: Sendable {
     private let kind: PeerRequest.Kind
     private let route: PeerDetour.Route
     private let first: HTTPEndpoint?
     private var remaining: ArraySlice<HTTPEndpoint>
     private let startTime: UInt64
-    private var hasFailed = false
+    /// The end of the latest failed attempt.
+    private var failureTime: UInt64?
+    private var hasTimedOut = false
     /// The result of the latest attempt, and of the request once `endpoint` is nil.
     package private(set) var result = Result<PeerResponse, PeerRequestError>.failure(
         .unreachable("the peer has no URL"))
 
-    /// - Parameters:
-    ///   - route: A detour is ignored unless its endpoint is one of the request's.
-    ///   - now: Monotonic time in nanoseconds.
+    /// - Parameter route: A detour is ignored unless its endpoint is one of the request's.
     package init(_ request: PeerRequest, route: PeerDetour.Route, now: UInt64) {
         let all = request.peerURLs.compactMap { HTTPEndpoint($0) }
         (kind, self.route, first, startTime) = (request.kind, route, all.first, now)
@@ -32,48 +33,53 @@ package struct PeerAttempts: Sendable {
     /// Whether the next attempt may use an open connection. A firewall can admit these and drop all new ones.
     package var reusesConnection: Bool { kind.isRepeatable && route != .trial }
 
+    /// Handles the timeout of the response at `endpoint`.
+    ///
+    /// From now on, only a success counts. etcd would still wait here, and so would not ask an outdated URL, whose
+    /// server knows none of the leases.
+    package mutating func timedOut(now: UInt64) {
+        remaining.removeFirst()
+        (result, failureTime) = (.failure(.unreachable("i/o timeout")), now)
+        hasTimedOut = !Canary.rejectionOverridesTimeout.isChosen
+    }
+
     /// Handles the result of the attempt at `endpoint`, and updates the member's detour.
-    ///
-    /// An outdated URL can lead to a server that knows none of the leases. A rejection therefore begins a detour only
-    /// if the first URL has been silent for long, which would block the core's other requests.
-    ///
-    /// - Parameter now: Monotonic time in nanoseconds.
     package mutating func completed(
         _ result: Result<PeerResponse, PeerRequestError>, _ detour: inout PeerDetour, now: UInt64
     ) {
-        guard let endpoint = remaining.popFirst() else { unreachable("an attempt has an endpoint") }
+        let endpoint = remaining.removeFirst()
+        if case .failure = result, hasTimedOut { return failureTime = now }
         self.result = result
-        switch result {
-        case .success: if hasFailed { detour.begin(to: endpoint, now: now) }
-        case .failure(.rejected(let status, _)) where isConclusive(status):
-            let isSilent = detour.firstResponseTime <= startTime && now >= startTime + PeerDetour.intervalNanoseconds
-            if hasFailed, isSilent { detour.begin(to: endpoint, now: now) }
-        // The member itself is busy. The core repeats the request soon, whereas the next URL may be silent.
-        case .failure(.rejected(503, PeerAPI.overloadText)): break
-        case .failure:
-            hasFailed = true
-            return
-        }
+        guard isConclusive(result) else { return failureTime = now }
         remaining = []
-        guard endpoint == first else { return }
-        if route != .direct { detour = PeerDetour() }
-        detour.firstResponseTime = now
+        if endpoint == first {
+            detour.firstURLResponded(endsDetour: route != .direct && !Canary.detoursNeverEnd.isChosen, now: now)
+        } else if let failureTime {
+            detour.responded(at: endpoint, wastedNanoseconds: failureTime - startTime, now: now)
+        }
     }
 
-    /// Whether a rejection concerns the request itself. Other ones can come from a proxy.
-    private func isConclusive(_ status: Int) -> Bool {
-        switch kind {
-        case .renewLease, .leaseTimeToLive: status == 404
-        case .promote: status == 404 || status == 412
-        case .version, .hashKV: false
+    /// Whether a result concerns the request itself. Other ones can come from a proxy.
+    private func isConclusive(_ result: Result<PeerResponse, PeerRequestError>) -> Bool {
+        switch (result, kind) {
+        case (.success, _): true
+        // The member itself is busy. The core repeats the request soon, whereas the next URL may be silent.
+        case (.failure(.rejected(503, PeerAPI.overloadText)), _): true
+        case (.failure(.rejected(404, _)), .renewLease), (.failure(.rejected(404, _)), .leaseTimeToLive): true
+        case (.failure(.rejected(let status, _)), .promote): status == 404 || status == 412
+        case (.failure, _): false
         }
     }
 }
 
-/// The URL that replaces a member's first one while that fails, so that few requests wait for its timeouts.
+/// The URL that replaces a member's first one while too many requests wait for that to fail.
+///
+/// etcd always begins at the first URL, but has no limit of requests or connections. The other URLs can be slow or
+/// outdated, so only these limits justify a detour.
 ///
 /// This is a circuit breaker (Nygard, 2007): once per interval, a copy of a request goes to the first URL, and a
-/// response from there ends the detour. So does an interval without such a trial.
+/// response from there ends the detour. So does an interval without such a trial. Times are in nanoseconds of the
+/// monotonic clock.
 package struct PeerDetour: Sendable {
     /// The beginning of a request.
     package enum Route: Equatable, Sendable {
@@ -84,18 +90,26 @@ package struct PeerDetour: Sendable {
         case detour(HTTPEndpoint)
     }
 
-    /// Below the default minimum TTL, because an outdated URL can lead to a copy of the cluster with the same leases.
+    /// The requests that have ended in one interval.
+    private struct Counts {
+        var startTime: UInt64 = 0
+        var directCount = 0
+        /// The requests that another URL has served, and the total time of their failed attempts.
+        var divertedCount = 0
+        var wastedNanoseconds: UInt64 = 0
+    }
+
     static let intervalNanoseconds: UInt64 = 1_000_000_000
+    /// Average number of failing attempts from which a detour begins. A member can always open about as many
+    /// connections.
+    static let maxFailingCount: UInt64 = 32
 
     private var current: (endpoint: HTTPEndpoint, trialTime: UInt64)?
-    /// The time of the first URL's latest conclusive response.
-    fileprivate var firstResponseTime: UInt64 = 0
+    private var counts = Counts()
 
     package init() {}
 
     /// Returns the route of a new request.
-    ///
-    /// - Parameter now: Monotonic time in nanoseconds.
     package func route(now: UInt64) -> Route {
         guard let (endpoint, trialTime) = current, now < trialTime + Self.intervalNanoseconds else { return .direct }
         return .detour(endpoint)
@@ -104,11 +118,31 @@ package struct PeerDetour: Sendable {
     /// Returns whether a trial must begin now, and then continues the detour for another interval.
     package mutating func takeTrial(now: UInt64) -> Bool {
         guard let (endpoint, trialTime) = current, now >= trialTime, route(now: now) != .direct else { return false }
-        begin(to: endpoint, now: now)
+        current = (endpoint, now + Self.intervalNanoseconds)
         return true
     }
 
-    fileprivate mutating func begin(to endpoint: HTTPEndpoint, now: UInt64) {
+    fileprivate mutating func firstURLResponded(endsDetour: Bool, now: UInt64) {
+        if endsDetour { self = PeerDetour() }
+        advance(to: now)
+        counts.directCount += 1
+    }
+
+    /// Counts a request that another URL has served. A detour begins if a fifth of the requests need it, and if they
+    /// occupy many connections.
+    fileprivate mutating func responded(at endpoint: HTTPEndpoint, wastedNanoseconds: UInt64, now: UInt64) {
+        advance(to: now)
+        counts.divertedCount += 1
+        counts.wastedNanoseconds += wastedNanoseconds
+        let isNeeded =
+            4 * counts.divertedCount >= counts.directCount
+            && counts.wastedNanoseconds >= Self.maxFailingCount * Self.intervalNanoseconds
+        guard isNeeded || Canary.rareErrorsBeginDetours.isChosen, route(now: now) != .detour(endpoint) else { return }
+        reached(.peerDetourBegan)
         current = (endpoint, now + Self.intervalNanoseconds)
+    }
+
+    private mutating func advance(to now: UInt64) {
+        if now >= counts.startTime + Self.intervalNanoseconds { counts = Counts(startTime: now) }
     }
 }

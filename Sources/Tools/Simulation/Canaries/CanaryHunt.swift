@@ -66,76 +66,84 @@ package struct CanaryHunt: Sendable {
         + "requests=2000,clients=20,think-nanoseconds=2000000000,patience-nanoseconds=10000000000,"
         + "fault-nanoseconds=3000000000,fault-interval-nanoseconds=3000000000,election-nanoseconds=1000000000,"
         + "heartbeat-nanoseconds=100000000"
+    /// More renewals than a follower forwards at a time.
+    private static let manyRenewals =
+        "clients=1200,urls=1,patience-milliseconds=0,delay-milliseconds=10,faults.dropped-requests=30,faults.stall=20"
+    private static let shortPatience = "clients=50,faults=8,urls=2,outdated-urls=0,patience-milliseconds=1000"
+    private static let outdatedURL = "clients=200,faults=8,urls=2,outdated-urls=1,patience-milliseconds=0"
+    private static let manyDuplicates = "members=3,duplication=3000,delay-nanoseconds=80000000,clients=20,ranges=60"
+    private static let longDiskHangs = "faults.shutdown=60,faults.hung-disk=60,fault-nanoseconds=10000000000"
 
-    package init(for canary: Canary) {
-        self =
-            switch canary {
-            case .respondsBeforeSync, .damageCopied: Self(.member, 10)
-            case .messagesBeforeSync, .followersRespondEarly, .leadersCommitEarly: Self(.cluster, 10)
-            case .syncErrorsAreIgnored: Self(.cluster, 30, "faults.sync-error=40,faults.crash=40")
-            case .lostDirectorySync: Self(.segments, .powerLoss)
-            case .requestNumbersReused: Self(.cluster, 40, "faults.jump-clock=100,faults.crash=60")
-            case .votesBeforeSync, .campaignsBeforeSync: Self(.raft, 20)
-            case .votesIgnoreLogs, .outgoingVotersIgnored: Self(.raft, 100)
-            case .earlierTermsCommitted: Self(.raft, 200, Self.shortLeaderships)
-            case .fullDisksIgnored: Self(.puts, .noSpace)
-            case .truncationBeforeMeta: Self(.defragmentation, .powerLoss)
-            case .indexOutsideTransaction, .readPagesReused, .compactionForgotten, .snapshotLacksApplied:
-                Self(.member, 20)
-            case .pausedEntriesSkipped, .logExceedsLimit, .pausedFollowersGrow: Self(.cluster, 10, Self.littleMemory)
-            case .configurationNotStored, .removalKeepsCalls: Self(.cluster, 20, Self.changingMembers)
-            case .learnerLimitsDiffer: Self(.cluster, 40, "learners=3,change-bias=1,faults.change-members=200")
-            case .removalConfirmedEarly: Self(.cluster, 20, "members=1,change-bias=2,faults.change-members=100")
-            case .metaBeforePages: Self(.member, 40, "events-between-crashes=30,crashes=20")
-            case .storesOutdated, .segmentsRemovedEarly: Self(.cluster, 10, Self.smallLogs)
-            case .revisionBackAfterCompaction: Self(.member, 40, "compactions=100,watches=0")
-            case .deletionLostAtCompaction: Self(.member, 40, "compactions=40,watches=8,deletes=60")
-            case .readIndexWithoutQuorum:
-                Self(.cluster, 80, "members=3,requests=1500,faults.isolate-leader=100,keys=2,\(Self.manyReaders)")
-            case .readIndexBeforeOwnEntry, .handoverRepeatsProposals: Self(.cluster, 20, Self.manyTransfers)
-            case .readIndexNumberReused:
-                Self(.cluster, 20, "members=3,duplication=3000,delay-nanoseconds=80000000,clients=20,ranges=60")
-            case .readsAreNotConfirmed, .usageKeepsReplacedRecords, .applyDependsOnRequester: Self(.cluster, 10)
-            case .replacedRequestsApplied: Self(.cluster, 10, "members=3,requests=600,faults.isolate-leader=100")
-            case .compareEndsWithSlice, .staleIndexTrusted, .lentViewsReleasedEarly: Self(.member, 30, "large-keys=1")
-            case .watcherSkippedAtCompaction: Self(.member, 100, "compactions=40,watches=6")
-            case .watcherOutlivesCompaction, .deferredRevisionSkipped, .groupedWatchersMissEvents: Self(.member, 30)
-            case .heldEventsExceedLimit: Self(.member, 30, "value-bytes=40000,watches=3")
-            case .progressOvertakesEvents, .eventsOvertakeProgress, .futureWatchSendsEarly: Self(.member, 10)
-            case .watchersSkipInstalledChanges, .watchersRepeatInstalledChanges:
-                Self(.cluster, 10, "\(Self.manySnapshots),watches=5")
-            case .waitingRevocationsIgnored:
-                Self(.cluster, 60, "leases=100,\(Self.slowFollowers),commit-bytes=200,value-bytes=2000")
-            case .leaseRevokeByStaleLeader, .staleLeadersRevokeLeases, .renewalsOvertake: Self(.cluster, 20)
-            case .leaseKeysOutdated: Self(.cluster, 60, "leases=8,\(Self.slowFollowers)")
-            case .expiredLeaseRenewed: Self(.cluster, 30, "leases=100,clients=10,sync-nanoseconds=30000000")
-            case .leaseCheckpointLost: Self(.cluster, 30, "leases=60,faults.crash=60")
-            case .locksShared, .cancellationUnlocks: Self(.cluster, 10, "locks=8")
-            case .permissionsOutdated, .authRevisionIgnored: Self(.cluster, 10, "user-requests=1000")
-            case .leaseKeysUnchecked: Self(.cluster, 30, Self.sharedLeases)
-            case .snapshotAheadOfStore: Self(.member, 60, Self.smallLogs)
-            case .snapshotWithoutState: Self(.member, 30, Self.smallLogs)
-            case .snapshotNameNotSynced: Self(.cluster, 5, Self.crashesAfterSnapshots)
-            case .receivedFilesUnchecked: Self(.cluster, 10, Self.damagedSnapshots)
-            case .replacedEntriesApplied: Self(.cluster, 20, "\(Self.manySnapshots),\(Self.lostStores)")
-            case .admissionKeepsCharges, .fullQueueRejectsAll, .spaceNeverCompacted, .spaceNeverDisarmed,
-                .responsesExceedBudget, .streamsExceedBudget, .unreadResponsesStay, .deletionsExceedLimit:
-                Self(.overload, 10)
-            case .shortChunksReadAhead, .chunksOfJobsUncharged: Self(.overload, 5, "front-ends=1,rounds=100")
-            case .proposalsExceedLimit: Self(.overload, 3, "proposal-bytes=20000,capacity-bytes=400000,rounds=100")
-            case .waitingLocksExceedLimit, .alarmKeepsAllRequests: Self(.overload, 5, Self.manyLocks)
-            case .rangesIgnoreTurns, .waitingRangesKeepViews, .lentViewsKeepTables: Self(.overload, 5, Self.manyLists)
-            case .responsesIgnoreShares, .streamsIgnoreShares: Self(.overload, 2, "rounds=1")
-            case .gatewayStreamsStall: Self(.member, 60)
-            case .frontEndsStayPaused: Self(.cluster, 10, "front-ends=2,watches=3")
-            case .lostMembersFoundAgain, .lostMembersJoinAgain, .registrationOrderIgnored: Self(.cluster, 30)
-            case .earlyMessagesOutliveCalls: Self(.cluster, 20, "user-requests=1000,members=3")
-            case .probesWaitForQuorum: Self(.cluster, 2)
-            case .shutdownKeepsLeadership, .shutdownKeepsStreams, .shutdownSkipsCommit: Self(.cluster, 10)
-            case .executedWritesRejected: Self(.cluster, 5, "flood=60,requests=1000")
-            case .shutdownWaitsForDisk:
-                Self(.cluster, 20, "faults.shutdown=60,faults.hung-disk=60,fault-nanoseconds=10000000000")
-            case .snapshotsOutdated: Self(.cluster, 20, "\(Self.manySnapshots),\(Self.frequentFaults)")
-            }
+    package init(for canary: Canary) { self = Self.hunt(for: canary) }
+
+    private static func hunt(for canary: Canary) -> Self {
+        switch canary {
+        case .respondsBeforeSync, .damageCopied: Self(.member, 10)
+        case .messagesBeforeSync, .followersRespondEarly, .leadersCommitEarly: Self(.cluster, 10)
+        case .syncErrorsAreIgnored: Self(.cluster, 30, "faults.sync-error=40,faults.crash=40")
+        case .lostDirectorySync: Self(.segments, .powerLoss)
+        case .requestNumbersReused: Self(.cluster, 40, "faults.jump-clock=100,faults.crash=60")
+        case .votesBeforeSync, .campaignsBeforeSync: Self(.raft, 20)
+        case .votesIgnoreLogs, .outgoingVotersIgnored: Self(.raft, 100)
+        case .earlierTermsCommitted: Self(.raft, 200, shortLeaderships)
+        case .fullDisksIgnored: Self(.puts, .noSpace)
+        case .truncationBeforeMeta: Self(.defragmentation, .powerLoss)
+        case .indexOutsideTransaction, .readPagesReused, .compactionForgotten, .snapshotLacksApplied: Self(.member, 20)
+        case .pausedEntriesSkipped, .logExceedsLimit, .pausedFollowersGrow: Self(.cluster, 10, littleMemory)
+        case .configurationNotStored, .removalKeepsCalls: Self(.cluster, 20, changingMembers)
+        case .learnerLimitsDiffer: Self(.cluster, 40, "learners=3,change-bias=1,faults.change-members=200")
+        case .removalConfirmedEarly: Self(.cluster, 20, "members=1,change-bias=2,faults.change-members=100")
+        case .metaBeforePages: Self(.member, 40, "events-between-crashes=30,crashes=20")
+        case .storesOutdated, .segmentsRemovedEarly: Self(.cluster, 10, smallLogs)
+        case .revisionBackAfterCompaction: Self(.member, 40, "compactions=100,watches=0")
+        case .deletionLostAtCompaction: Self(.member, 40, "compactions=40,watches=8,deletes=60")
+        case .readIndexWithoutQuorum:
+            Self(.cluster, 80, "members=3,requests=1500,faults.isolate-leader=100,keys=2,\(manyReaders)")
+        case .readIndexBeforeOwnEntry, .handoverRepeatsProposals: Self(.cluster, 20, manyTransfers)
+        case .readIndexNumberReused: Self(.cluster, 20, manyDuplicates)
+        case .readsAreNotConfirmed, .usageKeepsReplacedRecords, .applyDependsOnRequester: Self(.cluster, 10)
+        case .replacedRequestsApplied: Self(.cluster, 10, "members=3,requests=600,faults.isolate-leader=100")
+        case .compareEndsWithSlice, .staleIndexTrusted, .lentViewsReleasedEarly: Self(.member, 30, "large-keys=1")
+        case .watcherSkippedAtCompaction: Self(.member, 100, "compactions=40,watches=6")
+        case .watcherOutlivesCompaction, .deferredRevisionSkipped, .groupedWatchersMissEvents: Self(.member, 30)
+        case .heldEventsExceedLimit: Self(.member, 30, "value-bytes=40000,watches=3")
+        case .progressOvertakesEvents, .eventsOvertakeProgress, .futureWatchSendsEarly: Self(.member, 10)
+        case .watchersSkipInstalledChanges, .watchersRepeatInstalledChanges:
+            Self(.cluster, 10, "\(manySnapshots),watches=5")
+        case .waitingRevocationsIgnored:
+            Self(.cluster, 60, "leases=100,\(slowFollowers),commit-bytes=200,value-bytes=2000")
+        case .leaseRevokeByStaleLeader, .staleLeadersRevokeLeases, .renewalsOvertake: Self(.cluster, 20)
+        case .leaseKeysOutdated: Self(.cluster, 60, "leases=8,\(slowFollowers)")
+        case .expiredLeaseRenewed: Self(.cluster, 30, "leases=100,clients=10,sync-nanoseconds=30000000")
+        case .leaseCheckpointLost: Self(.cluster, 30, "leases=60,faults.crash=60")
+        case .lostAttemptsStay, .slowAttemptsRepeated: Self(.forwarding, 8, manyRenewals)
+        case .abandonedAttemptsStay: Self(.forwarding, 10, shortPatience)
+        case .detoursNeverEnd, .rareErrorsBeginDetours, .rejectionOverridesTimeout: Self(.forwarding, 8, outdatedURL)
+        case .locksShared, .cancellationUnlocks: Self(.cluster, 10, "locks=8")
+        case .permissionsOutdated, .authRevisionIgnored: Self(.cluster, 10, "user-requests=1000")
+        case .leaseKeysUnchecked: Self(.cluster, 30, sharedLeases)
+        case .snapshotAheadOfStore: Self(.member, 60, smallLogs)
+        case .snapshotWithoutState: Self(.member, 30, smallLogs)
+        case .snapshotNameNotSynced: Self(.cluster, 5, crashesAfterSnapshots)
+        case .receivedFilesUnchecked: Self(.cluster, 10, damagedSnapshots)
+        case .replacedEntriesApplied: Self(.cluster, 20, "\(manySnapshots),\(lostStores)")
+        case .admissionKeepsCharges, .fullQueueRejectsAll, .spaceNeverCompacted, .spaceNeverDisarmed,
+            .responsesExceedBudget, .streamsExceedBudget, .unreadResponsesStay, .deletionsExceedLimit:
+            Self(.overload, 10)
+        case .shortChunksReadAhead, .chunksOfJobsUncharged: Self(.overload, 5, "front-ends=1,rounds=100")
+        case .proposalsExceedLimit: Self(.overload, 3, "proposal-bytes=20000,capacity-bytes=400000,rounds=100")
+        case .waitingLocksExceedLimit, .alarmKeepsAllRequests: Self(.overload, 5, manyLocks)
+        case .rangesIgnoreTurns, .waitingRangesKeepViews, .lentViewsKeepTables: Self(.overload, 5, manyLists)
+        case .responsesIgnoreShares, .streamsIgnoreShares: Self(.overload, 2, "rounds=1")
+        case .gatewayStreamsStall: Self(.member, 60)
+        case .frontEndsStayPaused: Self(.cluster, 10, "front-ends=2,watches=3")
+        case .lostMembersFoundAgain, .lostMembersJoinAgain, .registrationOrderIgnored: Self(.cluster, 30)
+        case .earlyMessagesOutliveCalls: Self(.cluster, 20, "user-requests=1000,members=3")
+        case .probesWaitForQuorum: Self(.cluster, 2)
+        case .shutdownKeepsLeadership, .shutdownKeepsStreams, .shutdownSkipsCommit: Self(.cluster, 10)
+        case .executedWritesRejected: Self(.cluster, 5, "flood=60,requests=1000")
+        case .shutdownWaitsForDisk: Self(.cluster, 20, longDiskHangs)
+        case .snapshotsOutdated: Self(.cluster, 20, "\(manySnapshots),\(frequentFaults)")
+        }
     }
 }

@@ -405,6 +405,7 @@ extension SimulatedMember: ReplicaEnvironment {
     }
 
     func send(_ request: PeerRequest) { outgoing.requests.append(request) }
+    func cancelPeerRequests(_ numbers: [UInt64]) { outgoing.cancelledRequests += numbers }
     func serveProbes() { servesProbes = true }
     func replicaIsReady() { isReady = true }
 
@@ -437,6 +438,7 @@ extension SimulatedMember {
         var messages: [RaftMessage] = []
         var snapshots: [(to: MemberID, message: RaftMessage, snapshot: StoreSnapshot, token: RequestToken)] = []
         var requests: [PeerRequest] = []
+        var cancelledRequests: [UInt64] = []
     }
 
     /// A lease revocation that the member itself proposed.

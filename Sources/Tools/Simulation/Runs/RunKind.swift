@@ -10,6 +10,8 @@ package enum RunKind: String, CaseIterable, Codable, Sendable {
     case points
     /// One member that manages its space, with a client that sends more than it can handle.
     case overload
+    /// A follower that forwards renewals, while the leader's peer URLs fail.
+    case forwarding
 
     /// Runs the simulation of a seed.
     package func run(seed: UInt64, _ overrides: Overrides, traceOutput: TraceOutput) throws(SimulationFailure)
@@ -21,6 +23,7 @@ package enum RunKind: String, CaseIterable, Codable, Sendable {
         case .cluster: try Self.run(ClusterRun.self, seed, overrides, traceOutput)
         case .points: try Self.run(PointRun.self, seed, overrides, traceOutput)
         case .overload: try Self.run(OverloadRun.self, seed, overrides, traceOutput)
+        case .forwarding: try Self.run(ForwardingRun.self, seed, overrides, traceOutput)
         }
     }
 
@@ -44,6 +47,7 @@ package enum RunKind: String, CaseIterable, Codable, Sendable {
         case .cluster: try Self.settings(ClusterRun.self, seed, overrides)
         case .points: try Self.settings(PointRun.self, seed, overrides)
         case .overload: try Self.settings(OverloadRun.self, seed, overrides)
+        case .forwarding: try Self.settings(ForwardingRun.self, seed, overrides)
         }
     }
 
