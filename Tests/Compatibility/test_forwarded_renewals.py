@@ -11,6 +11,7 @@ from support.checks import check
 from support.cluster import Cluster, Location, Loopback, Member, Settings
 from support.http2 import headers, message
 from support.http2_client import HTTP2Client
+from support.proxy import Proxied
 from support.servers import wait_until
 
 
@@ -94,7 +95,21 @@ def test_a_follower_forwards_overlapping_renewals_on_few_connections() -> None:
         renew(cluster.members[0], client, 20, 40)
         count = descriptor_count(cluster.members[1]) - before
         # Probes and files can need a few descriptors meanwhile.
-        check("20 streams need two connections each, and share 32 further ones", count <= 2 * 20 + 32 + 5, count)
+        check("20 streams need four connections each, and share 32 further ones", count <= 4 * 20 + 32 + 5, count)
+
+
+def test_each_busy_stream_overlaps_its_renewals_at_a_distant_leader() -> None:
+    """With one renewal at a time, a stream would have a third of etcd's throughput, and its leases would expire."""
+    with Proxied() as network, contextlib.closing(Cluster(["martlet"] * 2, Settings(heartbeat=200, election=3000), network)) as cluster:
+        network.conditions(0)
+        leader, follower = cluster.start().members
+        cluster.move_leader(leader)
+        network.conditions(150)
+        with HTTP2Client(follower.endpoint) as client:
+            before = descriptor_count(follower)
+            renew(leader, client, 60, 14)
+            count = descriptor_count(follower) - before
+        check("60 streams use about four connections each", count > 3 * 60, count)
 
 
 def test_a_follower_forwards_a_short_burst_on_one_connection() -> None:

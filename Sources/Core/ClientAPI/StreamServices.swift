@@ -123,6 +123,9 @@ final class LeaseKeepAliveService: StreamService {
     static let maxOverlappingCount = 256
     /// Limit of overlapping renewals on other members, where each renewal needs a connection to the leader.
     private static let maxForwardedOverlappingCount = 32
+    /// Number of renewals that a follower's busy stream may have above this limit. A renewal needs up to three round
+    /// trips with its read index, and only one in etcd.
+    private static let minForwardedWindowCount = 4
 
     private let node: Node
     private let responder: Responder
@@ -142,9 +145,14 @@ final class LeaseKeepAliveService: StreamService {
 
     func acceptsMessage(_ call: CallID) -> Bool {
         guard let stream = streams[call], stream.end == .open else { return false }
-        guard node.isLeader || stream.load.isExcessive else { return stream.renewals.isEmpty }
-        let limit = node.isLeader ? Self.maxOverlappingCount : Self.maxForwardedOverlappingCount
-        return stream.renewals.count < (overlappingCount < limit ? Self.windowCount : 1)
+        return stream.renewals.count < window(of: stream)
+    }
+
+    /// Returns the current limit of a stream's unsent responses.
+    private func window(of stream: Stream) -> Int {
+        if node.isLeader { return overlappingCount < Self.maxOverlappingCount ? Self.windowCount : 1 }
+        guard stream.load.isExcessive else { return 1 }
+        return overlappingCount < Self.maxForwardedOverlappingCount ? Self.windowCount : Self.minForwardedWindowCount
     }
 
     func received(_ message: RawSpan, _ call: CallID) throws(EtcdError) {
