@@ -143,6 +143,70 @@ extension TestCluster {
         #expect(try LeaseKeepAliveResponse(decoding: reply.body).ttl == 30)
     }
 
+    /// Starts a renewal of the lease 7 without passing on messages. Returns whether it has a response.
+    private func renewsAlone(_ leader: TestMember) -> Bool {
+        let token = leader.token()
+        leader.node.leases.keepAlive(LeaseID(7), token)
+        leader.pump()
+        return leader.hasResponse(token)
+    }
+
+    /// With a distant quorum, a follower's sequential renewals would otherwise be too slow.
+    @Test func frequentRenewalsDoNotWaitForAQuorum() throws {
+        let cluster = try TestCluster.ready()
+        defer { cluster.close() }
+        let leader = try cluster.theLeader()
+        try cluster.grant(7, ttl: 30, at: leader)
+        #expect(!renewsAlone(leader))
+        cluster.settle()
+        for _ in 0..<5 {
+            cluster.advance(milliseconds: 700)
+            #expect(renewsAlone(leader))
+        }
+        cluster.advance(milliseconds: 800)
+        #expect(!renewsAlone(leader))
+    }
+
+    /// The shell handles the calls of a round before it reads the clock.
+    @Test func aRenewalAfterAPauseWaitsForAQuorum() throws {
+        let cluster = try TestCluster.ready()
+        defer { cluster.close() }
+        let leader = try cluster.theLeader()
+        try cluster.grant(7, ttl: 30, at: leader)
+        try cluster.keepAlive(7, at: leader)
+        let token = leader.token()
+        leader.node.leases.keepAlive(LeaseID(7), token)
+        leader.advance(milliseconds: 800)
+        #expect(!leader.hasResponse(token))
+    }
+
+    @Test func aLeaseOutlastsTheWaitOfItsRenewalForAQuorum() throws {
+        let cluster = try TestCluster.ready()
+        defer { cluster.close() }
+        let leader = try cluster.theLeader()
+        try cluster.grant(7, ttl: 3, at: leader)
+        cluster.advance(milliseconds: 2800)
+        cluster.isolate(leader)
+        let token = leader.token()
+        leader.node.leases.keepAlive(LeaseID(7), token)
+        cluster.advance(milliseconds: 700)
+        cluster.heal()
+        cluster.advance(milliseconds: 600)
+        #expect(try LeaseKeepAliveResponse(decoding: #require(leader.reply(to: token)).get().body).ttl == 3)
+    }
+
+    @Test func aRecentConfirmationDoesNotOverrideAWaitingRevocation() throws {
+        let cluster = try TestCluster.ready()
+        defer { cluster.close() }
+        let leader = try cluster.theLeader()
+        try cluster.grant(7, ttl: 30, at: leader)
+        try cluster.keepAlive(7, at: leader)
+        var request = LeaseRevokeRequest()
+        request.id = 7
+        _ = leader.propose(Proposal(.leaseRevoke, request))
+        #expect(!renewsAlone(leader))
+    }
+
     @Test func aForwardedRenewalIsNotForwardedAgain() throws {
         let cluster = try TestCluster.ready()
         defer { cluster.close() }

@@ -133,6 +133,8 @@
     case staleLeadersRevokeLeases
     /// A renewal succeeds although the lease has expired and is being revoked (etcd 20590).
     case expiredLeaseRenewed
+    /// A leader renews leases however long ago a quorum has confirmed it, for example after a pause.
+    case confirmationsNeverExpire
     /// A restart loses the checkpointed time to live of a lease (etcd 13491, 17132).
     case leaseCheckpointLost
     /// A follower lists the keys of a lease before it has applied all committed entries.

@@ -99,6 +99,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case nodeRevocationRetried
     /// An expired lease was not revoked, because a revocation of it waited in the log.
     case nodeRevocationPostponed
+    /// A leader renewed a lease on the basis of an earlier read index.
+    case nodeRenewalWithoutReadIndex
     /// A request to the leader was repeated, because the leader gave no usable response.
     case nodeLeaderRequestRetried
     /// A request to the leader was cancelled, because a much later one had succeeded.

@@ -124,7 +124,7 @@ final class LeaseKeepAliveService: StreamService {
     /// Limit of overlapping renewals on other members, where each renewal needs a connection to the leader.
     private static let maxForwardedOverlappingCount = 32
     /// Number of renewals that a follower's busy stream may have above this limit. A renewal needs up to three round
-    /// trips with its read index, and only one in etcd.
+    /// trips if it waits for a read index, and only one in etcd.
     private static let minForwardedWindowCount = 4
 
     private let node: Node

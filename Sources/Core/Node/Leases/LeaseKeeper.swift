@@ -1,5 +1,6 @@
 package import Apply
 package import Auth
+internal import DequeModule
 package import EtcdMessages
 internal import MVCC
 package import Primitives
@@ -8,9 +9,9 @@ internal import Raft
 /// Renewal, time to live and expiry of leases (etcd v3.6 `server/etcdserver/v3_server.go`, `server/lease/lessor.go`).
 /// Granting and revoking are ordinary proposals.
 ///
-/// Only the leader knows when a lease expires. A renewal therefore waits, like a linearizable read, until this member
-/// has confirmed its leadership and knows all committed entries. Proposals that only a leader may make are dropped if
-/// the term has changed (ordering rule 8). Other members forward their clients' requests to the leader.
+/// Only the leader knows when a lease expires. A renewal therefore needs a recent confirmation of the leadership
+/// (`LeadershipConfirmation`). Proposals that only a leader may make are dropped if the term has changed (ordering rule
+/// 8). Other members forward their clients' requests to the leader.
 package final class LeaseKeeper: Component {
     /// A request that only the leader can serve. It comes from a client of this member, or from another member on
     /// behalf of its client.
@@ -38,7 +39,7 @@ package final class LeaseKeeper: Component {
 
     let state: NodeState
     let proposals: Proposals
-    private let reads: Reads
+    let reads: Reads
     private let leaderRequests: LeaderRequests
     private let lists: LeaseLists
     /// Remaining times of all leases. Runs only on the leader.
@@ -54,8 +55,11 @@ package final class LeaseKeeper: Component {
     var nextCheck: UInt64 = 0
     /// Renewals that arrived after their lease had expired. They wait for its revocation.
     private var lateRenewals: [LeaseID: [Request]] = [:]
-    /// The tokens of the late renewals whose clients still wait.
-    private var lateTokens: Set<RequestToken> = []
+    /// Renewals of known leases that wait for the next step.
+    var arrivedRenewals: Deque<Request> = []
+    var confirmation = LeadershipConfirmation()
+    /// The tokens of the late and the arrived renewals whose clients still wait.
+    var waitingTokens: Set<RequestToken> = []
     /// No late renewal has an earlier deadline than this time.
     private var earliestDeadline = UInt64.max
 
@@ -164,28 +168,10 @@ package final class LeaseKeeper: Component {
         guard request.kind == .renewal, state.applier.leases.exists(request.id), let term = clock.term else {
             return serveAfterCommittedEntries(request)
         }
-        renewBeforeEntries(request, in: term)
+        renewKnownLease(request, in: term)
     }
 
-    /// Renews a lease without waiting for committed entries, during which it could expire (like `FastLeaseKeepAlive` in
-    /// etcd v3.7 `server/etcdserver/v3_server.go`). The response waits for an entry that may revoke the lease.
-    private func renewBeforeEntries(_ renewal: Request, in term: Term) {
-        reads.afterReadIndex(for: renewal.token, deadline: renewal.deadline) { [unowned self] result in
-            if case .failure(let failure) = result { return readFailed(renewal, failure) }
-            guard state.isLeader(in: term), let index = state.applier.leases.index(of: renewal.id) else {
-                return serveAfterCommittedEntries(renewal)
-            }
-            if state.raft.log.appliedIndex < state.raft.log.committedIndex {
-                reached(.nodeRenewalOvertookEntries)
-                // The lease must outlast the wait for a revocation that fails, or for the reset of a checkpoint.
-                if !clock.isExpired(index) { clock.start(state.applier.leases.lease(at: index), at: index) }
-                if hasWaitingRevocation(of: renewal.id) { return serveAfterCommittedEntries(renewal) }
-            }
-            renew(renewal, at: index)
-        }
-    }
-
-    private func serveAfterCommittedEntries(_ request: Request) {
+    func serveAfterCommittedEntries(_ request: Request) {
         afterCommittedEntries(request) { [unowned self] in serve(request) }
     }
 
@@ -199,7 +185,7 @@ package final class LeaseKeeper: Component {
         }
     }
 
-    private func readFailed(_ request: Request, _ failure: PendingReads.Failure) {
+    func readFailed(_ request: Request, _ failure: PendingReads.Failure) {
         switch failure {
         case .leaderChanged: forward(request)
         case .timeout: state.reject(request.token, state.hasLeader ? .timeout : .noLeader)
@@ -208,7 +194,7 @@ package final class LeaseKeeper: Component {
 
     /// Forwards a client's request to the leader, because this member is not the leader. Requests of other members are
     /// rejected instead, so that no request is forwarded twice.
-    private func forward(_ request: Request) {
+    func forward(_ request: Request) {
         if request.isForPeer { return state.reject(request.token, .notPrimary) }
         let usesOwnKeys = request.kind == .timeToLive(keys: true) && hasLongKeys(request.id)
         let kind: PeerRequest.Kind
@@ -339,7 +325,7 @@ package final class LeaseKeeper: Component {
 
     // MARK: Renewal
 
-    private func renew(_ renewal: Request, at index: Int) {
+    func renew(_ renewal: Request, at index: Int) {
         let lease = state.applier.leases.lease(at: index)
         if clock.isExpired(index) {
             if Canary.expiredLeaseRenewed.isChosen {
@@ -347,7 +333,7 @@ package final class LeaseKeeper: Component {
             }
             reached(.nodeRenewalTooLate)
             lateRenewals[renewal.id, default: []].append(renewal)
-            lateTokens.insert(renewal.token)
+            waitingTokens.insert(renewal.token)
             earliestDeadline = min(earliestDeadline, renewal.deadline)
         } else if let last = clock.checkpointToReset(lease, at: index) {
             resetCheckpoint(last, for: renewal)
@@ -377,14 +363,14 @@ package final class LeaseKeeper: Component {
         }
     }
 
-    func cancel(_ token: RequestToken) { lateTokens.remove(token) }
+    func cancel(_ token: RequestToken) { waitingTokens.remove(token) }
 
     /// Removes the late renewals of a lease that meet a condition, and returns them. Drops its cancelled renewals.
     private func takeLateRenewals(of id: LeaseID, where isDue: (Request) -> Bool = { _ in true }) -> [Request] {
-        let renewals = (lateRenewals.removeValue(forKey: id) ?? []).filter { lateTokens.contains($0.token) }
+        let renewals = (lateRenewals.removeValue(forKey: id) ?? []).filter { waitingTokens.contains($0.token) }
         let (due, waiting) = (renewals.filter(isDue), renewals.filter { !isDue($0) })
         if !waiting.isEmpty { lateRenewals[id] = waiting }
-        for renewal in due { lateTokens.remove(renewal.token) }
+        for renewal in due { waitingTokens.remove(renewal.token) }
         return due
     }
 
@@ -392,6 +378,7 @@ package final class LeaseKeeper: Component {
 
     /// Time of the next scheduled work, in nanoseconds of the monotonic clock.
     var nextDeadline: UInt64 {
+        if !arrivedRenewals.isEmpty { return 0 }
         // Only a leader's clock runs.
         guard clock.term != nil else { return earliestDeadline }
         if !expired.isEmpty && revocationCount < Self.maxRevocationCount { return 0 }
@@ -415,6 +402,7 @@ package final class LeaseKeeper: Component {
     }
 
     func step() {
+        beginArrivedRenewals()
         guard let term = clock.term else { return }
         guard state.isLeader(in: term) || Canary.leaseRevokeByStaleLeader.isChosen else {
             reached(.nodeLeaseClockStopped)

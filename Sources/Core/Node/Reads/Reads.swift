@@ -94,7 +94,7 @@ package final class Reads: Component {
 
     /// Like `afterCommittedEntries`, but does not wait until the entries are applied.
     func afterReadIndex(
-        for token: RequestToken, deadline: UInt64, completion: @escaping (Result<Void, PendingReads.Failure>) -> Void
+        for token: RequestToken?, deadline: UInt64, completion: @escaping (Result<Void, PendingReads.Failure>) -> Void
     ) {
         add(.other(completion), for: token, deadline: deadline, needsEntries: false)
     }

@@ -1,0 +1,97 @@
+internal import Apply
+internal import DequeModule
+internal import Primitives
+internal import Raft
+
+/// The latest proof that this member was the leader: a read index. Times are in nanoseconds of the monotonic clock.
+///
+/// Any later leader was elected after the request for that index, and adds an election timeout to each lease. Until
+/// then, a renewal here therefore promises no more than that leader grants, and needs no quorum. etcd renews while its
+/// Raft loop runs (v3.6 `server/etcdserver/server.go`, `ensureLeadership`).
+struct LeadershipConfirmation {
+    private var latest: (term: Term, requestTime: UInt64)?
+    /// Whether a read index is pending only for the next confirmation.
+    var isRefreshing = false
+
+    mutating func confirmed(in term: Term, requestTime: UInt64) {
+        if latest.map({ $0 < (term, requestTime) }) ?? true { latest = (term, requestTime) }
+    }
+
+    /// Returns the age of the confirmation; `UInt64.max` if the term has none.
+    func age(in term: Term, now: UInt64) -> UInt64 {
+        guard let latest, latest.term == term else { return .max }
+        return now - latest.requestTime
+    }
+}
+
+/// The renewal of known leases on the leader, which does not wait for committed entries (like `FastLeaseKeepAlive` in
+/// etcd v3.7 `server/etcdserver/v3_server.go`).
+extension LeaseKeeper {
+    /// Maximum number of renewals that begin in one round.
+    private static let maxArrivedCount = 1024
+
+    /// Queues a renewal for the next step. Until then, the node's time can be older than the request by any pause of
+    /// the process.
+    func renewKnownLease(_ renewal: Request, in term: Term) {
+        guard state.raft.immediateReadIndex == nil else { return renewAfterReadIndex(renewal, in: term) }
+        arrivedRenewals.append(renewal)
+        waitingTokens.insert(renewal.token)
+    }
+
+    func beginArrivedRenewals() {
+        for _ in 0..<min(arrivedRenewals.count, Self.maxArrivedCount) {
+            let renewal = arrivedRenewals.removeFirst()
+            if waitingTokens.remove(renewal.token) != nil { begin(renewal) }
+        }
+    }
+
+    private func begin(_ renewal: Request) {
+        guard let term = clock.term, state.isLeader(in: term), let index = state.applier.leases.index(of: renewal.id)
+        else { return state.isLeader ? serveAfterCommittedEntries(renewal) : forward(renewal) }
+        let (age, timeout) = (confirmation.age(in: term, now: state.now), state.settings.electionTimeoutNanoseconds)
+        // A quarter of the timeout is the margin for different rates of the clocks.
+        let isRecent = age <= timeout / 4 * 3 || (age != .max && Canary.confirmationsNeverExpire.isChosen)
+        guard isRecent, state.raft.leadTransferee == nil, !hasWaitingRevocation(of: renewal.id) else {
+            // The lease must outlast the wait for a quorum.
+            extend(at: index)
+            return renewAfterReadIndex(renewal, in: term)
+        }
+        reached(.nodeRenewalWithoutReadIndex)
+        if age > timeout / 8 { refreshConfirmation(in: term) }
+        // The reset of a checkpoint needs a quorum, too.
+        extend(at: index)
+        renew(renewal, at: index)
+    }
+
+    private func refreshConfirmation(in term: Term) {
+        guard !confirmation.isRefreshing else { return }
+        confirmation.isRefreshing = true
+        reads.afterReadIndex(for: nil, deadline: state.requestDeadline) { [unowned self, now = state.now] result in
+            confirmation.isRefreshing = false
+            if case .success = result, state.isLeader(in: term) { confirmation.confirmed(in: term, requestTime: now) }
+        }
+    }
+
+    /// Renews a lease once a quorum has confirmed the leadership. The response waits for an entry that may revoke it.
+    private func renewAfterReadIndex(_ renewal: Request, in term: Term) {
+        reads.afterReadIndex(for: renewal.token, deadline: renewal.deadline) { [unowned self, now = state.now] result in
+            if case .failure(let failure) = result { return readFailed(renewal, failure) }
+            guard state.isLeader(in: term), let index = state.applier.leases.index(of: renewal.id) else {
+                return serveAfterCommittedEntries(renewal)
+            }
+            confirmation.confirmed(in: term, requestTime: now)
+            if state.raft.log.appliedIndex < state.raft.log.committedIndex {
+                reached(.nodeRenewalOvertookEntries)
+                // The lease must outlast the wait for a revocation that fails, or for the reset of a checkpoint.
+                extend(at: index)
+                if hasWaitingRevocation(of: renewal.id) { return serveAfterCommittedEntries(renewal) }
+            }
+            renew(renewal, at: index)
+        }
+    }
+
+    /// Restarts the time of a lease, unless it has expired.
+    private func extend(at index: Int) {
+        if !clock.isExpired(index) { clock.start(state.applier.leases.lease(at: index), at: index) }
+    }
+}
