@@ -32,6 +32,17 @@ import Testing
         #expect(leases.expiryCount == 1)
     }
 
+    @Test mutating func aFormerLeaderMayRenewOnlyWithinTheExtensionOfItsSuccessor() throws {
+        for (term, now) in [(1, 0), (2, 5), (2, 6), (3, 7)] as [(UInt64, UInt64)] {
+            leases.hasLeader(in: Term(term), now: now * Self.second)
+        }
+        try leases.checkRenewal(inTerm: Term(1), from: 6 * Self.second, extensionNanoseconds: Self.second)
+        #expect(throws: SimulationFailure.self) {
+            try leases.checkRenewal(inTerm: Term(1), from: 6 * Self.second + 1, extensionNanoseconds: Self.second)
+        }
+        try leases.checkRenewal(inTerm: Term(3), from: 60 * Self.second, extensionNanoseconds: Self.second)
+    }
+
     @Test mutating func aClientMayRevokeALeaseAtAnyTime() throws {
         leases.clientRevokes(id, requestID: 1)
         leases.lasts(id, ttlSeconds: 5, from: Self.second)

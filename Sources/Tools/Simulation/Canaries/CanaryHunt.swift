@@ -71,8 +71,10 @@ package struct CanaryHunt: Sendable {
         "clients=1200,urls=1,patience-milliseconds=0,delay-milliseconds=10,faults.dropped-requests=30,faults.stall=20"
     private static let shortPatience = "clients=50,faults=8,urls=2,outdated-urls=0,patience-milliseconds=1000"
     private static let outdatedURL = "clients=200,faults=8,urls=2,outdated-urls=1,patience-milliseconds=0"
+    /// Leaders continue after a pause, and receive renewals before they learn of their successor.
     private static let pausedLeases =
-        "members=3,leases=300,faults.pause=400,fault-nanoseconds=6000000000,clients=10,patience-nanoseconds=10000000000"
+        "members=3,leases=300,faults.pause=300,faults.isolate-leader=300,fault-nanoseconds=8000000000,clients=20,"
+        + "patience-nanoseconds=10000000000,fault-interval-nanoseconds=2000000000"
     private static let manyDuplicates = "members=3,duplication=3000,delay-nanoseconds=80000000,clients=20,ranges=60"
     private static let longDiskHangs = "faults.shutdown=60,faults.hung-disk=60,fault-nanoseconds=10000000000"
 
@@ -117,7 +119,7 @@ package struct CanaryHunt: Sendable {
         case .leaseRevokeByStaleLeader, .staleLeadersRevokeLeases, .renewalsOvertake: Self(.cluster, 20)
         case .leaseKeysOutdated: Self(.cluster, 60, "leases=8,\(slowFollowers)")
         case .expiredLeaseRenewed: Self(.cluster, 30, "leases=100,clients=10,sync-nanoseconds=30000000")
-        case .confirmationsNeverExpire: Self(.cluster, 30, pausedLeases)
+        case .confirmationsNeverExpire: Self(.cluster, 80, pausedLeases)
         case .leaseCheckpointLost: Self(.cluster, 30, "leases=60,faults.crash=60")
         case .lostAttemptsStay, .slowAttemptsRepeated: Self(.forwarding, 8, manyRenewals)
         case .abandonedAttemptsStay: Self(.forwarding, 10, shortPatience)

@@ -18,6 +18,8 @@ struct ClusterLeases {
     private var lastEnds: [LeaseID: UInt64] = [:]
     /// Times at which leaders appended revocations to their log, by index and term of the log entry.
     private var proposals: [[UInt64]: UInt64] = [:]
+    /// Time at which the leader of each term was elected.
+    private var elections: [Term: UInt64] = [:]
     private let driftThousandths: UInt64
     private(set) var renewalCount = 0
     private(set) var expiryCount = 0
@@ -30,7 +32,7 @@ struct ClusterLeases {
     mutating func lasts(_ id: LeaseID, ttlSeconds: Int64, from call: UInt64) {
         // The response may refer to an earlier lease with the same ID.
         guard ttlSeconds > 0, lastEnds[id] ?? 0 < call else { return }
-        let time = UInt64(ttlSeconds) * 1_000_000_000 * 1000 / (1000 + driftThousandths)
+        let time = onFastestClock(UInt64(ttlSeconds) * 1_000_000_000)
         earliestEnds[id] = max(earliestEnds[id] ?? 0, call + time)
     }
 
@@ -38,6 +40,24 @@ struct ClusterLeases {
         if ttlSeconds > 0 { renewalCount += 1 }
         lasts(id, ttlSeconds: ttlSeconds, from: call)
     }
+
+    /// Records that a term has a leader.
+    mutating func hasLeader(in term: Term, now: UInt64) {
+        if elections[term] == nil { elections[term] = now }
+    }
+
+    /// Checks a renewal that the leader of a term has acknowledged. A later leader does not know of it, and keeps the
+    /// promise only through the time that it adds to each lease. Few broken promises end in an early expiry, because
+    /// clients usually renew or revoke the lease again.
+    func checkRenewal(inTerm term: Term, from call: UInt64, extensionNanoseconds: UInt64) throws(SimulationFailure) {
+        guard let election = elections.lazy.filter({ $0.key > term }).map(\.value).min(),
+            call > election + onFastestClock(extensionNanoseconds)
+        else { return }
+        throw SimulationFailure("the leader of term \(term) renewed a lease \(call - election) ns after a new election")
+    }
+
+    /// Returns the virtual time in which the fastest clock advances by a duration.
+    private func onFastestClock(_ nanoseconds: UInt64) -> UInt64 { nanoseconds * 1000 / (1000 + driftThousandths) }
 
     /// Records a client's revocation. It may be applied at any time or never, whatever response the client receives.
     ///

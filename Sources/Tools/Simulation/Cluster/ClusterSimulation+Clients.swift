@@ -5,6 +5,7 @@ internal import HTTPMessages
 internal import MVCC
 internal import Node
 internal import Primitives
+internal import Raft
 internal import SimulatedPlatform
 internal import Store
 
@@ -187,7 +188,7 @@ extension ClusterSimulation {
         try checkPermissions(pendingCall, result, host)
         if pendingCall.client == operatorClient, case .success = result { lastGranted = token }
         next(pendingCall.client)
-        noteLease(pendingCall, result)
+        try noteLease(pendingCall, result, host)
     }
 
     private static func hash(of result: Result<EncodedResponse, EtcdError>) -> UInt64 {
@@ -201,7 +202,9 @@ extension ClusterSimulation {
         return hash.value
     }
 
-    private func noteLease(_ pendingCall: ClusterHistory.Pending, _ result: Result<EncodedResponse, EtcdError>) {
+    private func noteLease(
+        _ pendingCall: ClusterHistory.Pending, _ result: Result<EncodedResponse, EtcdError>, _ host: SimulatedHost
+    ) throws(SimulationFailure) {
         switch (pendingCall.request, result) {
         case (.leaseGrant(let grant), .success(let reply)):
             guard let response = try? LeaseGrantResponse(decoding: reply.body) else { break }
@@ -209,6 +212,9 @@ extension ClusterSimulation {
         case (.leaseRenewal(let id), .success(let reply)):
             guard let response = try? LeaseKeepAliveResponse(decoding: reply.body) else { break }
             leases.renewed(id, ttlSeconds: response.ttl, from: pendingCall.call)
+            guard response.ttl > 0, let state = host.member?.node.state, state.raft.role == .leader else { break }
+            try leases.checkRenewal(
+                inTerm: state.raft.term, from: pendingCall.call, extensionNanoseconds: settings.electionNanoseconds)
         default: break
         }
     }

@@ -129,6 +129,7 @@ extension ClusterSimulation {
         try member.logSize.check(node)
         if node.state.raft.role == .leader {
             try committed.leads(node.memberID, in: node.state.raft.term)
+            leases.hasLeader(in: node.state.raft.term, now: now)
             noteCommits(of: node, earlierVoters: host.voters)
         }
         host.schedule(now: now)
