@@ -12,6 +12,8 @@ KILLS, CLIENTS, SEED = 8, 8, int(os.environ.get("SEED", "1"))
 TTL = 6
 # Leases are extended by the election of a new leader, and expired ones are searched once per second.
 EXPIRED_SECONDS = TTL + 1 + 2.5
+# As in etcd, a new leader with at least 1,000 leases lets only 750 of them expire in each second.
+SPREAD_THRESHOLD, SPREAD_RATE = 1000, 750
 
 
 class User(threading.Thread):
@@ -79,15 +81,17 @@ def test_leases_after_kills():
             server.start()
             ready = time.monotonic()
             with server.client() as client:
-                granted += sum(len(user.leases) for user in users)
+                lease_count = sum(len(user.leases) for user in users)
+                deadline = EXPIRED_SECONDS + (lease_count // SPREAD_RATE if lease_count >= SPREAD_THRESHOLD else 0)
+                granted += lease_count
                 revoked += sum(len(user.revoked) for user in users)
                 verify(client, users, ready, errors)
                 checked = time.monotonic() - ready
-                time.sleep(max(0, ready + EXPIRED_SECONDS - time.monotonic()))
+                time.sleep(max(0, ready + deadline - time.monotonic()))
                 left = client.call("Lease/LeaseLeases").get("leases", [])
                 count = int(client.call("KV/Range", key=b"\0", range_end=b"\0", count_only=True).get("count", 0))
                 if left or count:
-                    errors.append(f"after {EXPIRED_SECONDS} s {len(left)} leases and {count} keys still exist")
+                    errors.append(f"after {deadline} s {len(left)} leases and {count} keys still exist")
         check("after each kill, acknowledged leases and their keys exist, and expire in time", not errors, "; ".join(errors[:5]))
         check("enough leases were granted and revoked", granted > 10 * KILLS and revoked > 2 * KILLS, f"{granted} granted, {revoked} revoked")
         note(f"{KILLS} kills, {granted} leases granted, {revoked} revoked; the last check took {checked:.2f} s")
