@@ -6,8 +6,9 @@ internal import Raft
 /// The latest proof that this member was the leader: a read index. Times are in nanoseconds of the monotonic clock.
 ///
 /// Any later leader was elected after the request for that index, and adds an election timeout to each lease. Until
-/// then, a renewal here therefore promises no more than that leader grants, and needs no quorum. etcd renews while its
-/// Raft loop runs (v3.6 `server/etcdserver/server.go`, `ensureLeadership`).
+/// then, a renewal here therefore promises no more than that leader grants, and needs no quorum. This assumes equal
+/// timeouts on all members. etcd renews while its Raft loop runs (v3.6 `server/etcdserver/server.go`,
+/// `ensureLeadership`).
 struct LeadershipConfirmation {
     private var latest: (term: Term, requestTime: UInt64)?
     /// Whether a read index is pending only for the next confirmation.
