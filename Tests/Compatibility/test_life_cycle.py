@@ -14,6 +14,9 @@ import urllib.request
 import pytest
 
 from support.checks import check
+from support.cluster import Cluster, Settings
+from support.http2 import headers, message
+from support.http2_client import HTTP2Client, request_message
 from support.kills import AnyMoment, Trial
 from support.servers import ETCD, ETCDCTLS, SERVER, Server, environment, log_records, run, wait_until
 
@@ -232,6 +235,45 @@ def test_a_snapshot_in_progress_is_completed_during_a_shutdown():
         assert wait_until(lambda: not server.is_listening())
         assert sum(len(data) for data in blobs) > 30_000_000
         assert server.process.wait(20) == 0
+
+
+def delay_shutdown(client):
+    """Begins a call whose message is never completed."""
+    client.open(headers(client.grpc_fields("KV/Range")), message(b"a", 0, 9))
+    assert client.ping()
+
+
+def test_a_slow_shutdown_lets_no_lease_expire():
+    """The lease's holder cannot connect during the shutdown."""
+    with Server() as server, HTTP2Client(server.endpoint) as stranger:
+        delay_shutdown(stranger)
+        with server.client() as client:
+            client.call("Lease/LeaseGrant", ID=1, TTL=3)
+            client.call("KV/Put", key=b"k", lease=1)
+        assert server.stop() == 0
+        server.start()
+        with server.client() as client:
+            assert client.call("KV/Range", key=b"k").get("kvs")
+
+
+@pytest.mark.parametrize("front_end_count", [1, 3])
+def test_renewals_continue_until_the_other_calls_have_ended(front_end_count):
+    with Cluster(["martlet"] * 3, Settings(flags=(f"--grpc-front-ends={front_end_count}",))) as cluster:
+        follower = cluster.followers()[0]
+        with HTTP2Client(follower.endpoint) as stranger, HTTP2Client(follower.endpoint) as holder:
+            delay_shutdown(stranger)
+            holder.call("Lease/LeaseGrant", ID=1, TTL=60)
+            stream = holder.start_call("Lease/LeaseKeepAlive", ID=1)
+            watch = holder.start_call("Watch/Watch", create_request={"key": b"k"})
+            assert holder.wait(lambda: stream.body and watch.body)
+            follower.process.terminate()
+            assert holder.finish(watch).grpc_status == (14, "etcdserver: server stopped")
+            holder.write(stream, request_message("Lease/LeaseKeepAlive", ID=1))
+            holder.wait(lambda: stream.is_closed or len(stream.messages("Lease/LeaseKeepAlive")) == 2)
+            assert [response["TTL"] for response in stream.messages("Lease/LeaseKeepAlive")] == [60, 60]
+            stranger.close()
+            assert holder.finish(stream).grpc_status == (14, "etcdserver: server stopped")
+        assert follower.process.wait(20) == 0
 
 
 def test_a_blocked_thread_does_not_prevent_the_exit(tmp_path):

@@ -235,6 +235,14 @@ import Testing
         #expect(environment.nanosecondsUntilStop() == seconds * 1_000_000_000)
     }
 
+    @Test func theConnectionsOfRenewalsDelayAShutdownOnlyBriefly() throws {
+        let environment = try TestEnvironment(NoCalls())
+        environment.settle()
+        environment.handle(.shutdownRequested)
+        environment.handle(.onlyRenewalsLeft)
+        #expect(environment.nanosecondsUntilStop() == 250_000_000)
+    }
+
     @Test func aMemberThatShutsDownDoesNotBecomeReady() throws {
         let environment = try TestEnvironment(NoCalls())
         environment.handle(.shutdownRequested)

@@ -266,6 +266,8 @@
     case shutdownKeepsLeadership
     /// Watches stay open during a shutdown, so their clients do not move to another member.
     case shutdownKeepsStreams
+    /// A leader revokes expired leases while its shutdown refuses their renewals.
+    case shutdownExpiresLeases
     /// A removed member keeps calls open that it can no longer complete.
     case removalKeepsCalls
     /// A member ends before its applied entries are committed to the backend.

@@ -6,34 +6,6 @@ package import Node
 package import Primitives
 package import Store
 
-/// Settings of the gRPC services.
-package struct EtcdServicesSettings: Sendable {
-    /// `--max-txn-ops`.
-    package var maxTxnOperationCount = Limits.maxTxnOperations
-    /// Quota in bytes that is in effect (`--quota-backend-bytes`), for `Status`.
-    package var quotaByteCount: Int64 = 2_147_483_648
-    /// Whether a client without a token is the user with the common name of its certificate (`--client-cert-auth`).
-    package var acceptsCommonNames = false
-
-    /// Time in nanoseconds above which unary requests are reported.
-    package var reportedRequestNanoseconds: UInt64 = 300_000_000
-    /// Receives the statistics of a limited number of these requests (`RequestSampler`), on the loop's thread.
-    package var reportRequest: @Sendable (RequestStats) -> Void = { _ in }
-    /// Total cost in bytes of the lists in progress, above which further ones wait (`Admission`).
-    package var capacityByteCount = 256 << 20
-    /// Total size in bytes of a method's large requests that need no admission (`UnadmittedRequests`).
-    package var maxUnadmittedByteCount = 32 << 20
-    /// Time in nanoseconds after which a tick executes no further request of a queue. A cheap flood can fill a queue
-    /// with expensive requests, which would otherwise delay the heartbeats.
-    package var queueTurnNanoseconds: UInt64 = 4_000_000
-    /// Receives the client of a request that was rejected because of overload, and the number of all such requests.
-    package var reportOverload: @Sendable (String, Int) -> Void = { _, _ in }
-    /// The audit log; nil for none.
-    package var audit: AuditOutput?
-
-    package init() {}
-}
-
 /// etcd's gRPC services for one node: decodes and validates requests, passes them to the node, and sends the responses.
 ///
 /// Like the transport and the node, it belongs to the loop's thread.
@@ -334,8 +306,13 @@ package final class EtcdServices: CallHandler {
 
     /// Ends the endless streams and the pending lock requests, because the member is shutting down. Their clients
     /// reconnect to other members.
-    package func endStreams() {
-        for call in transports.openCalls where method(of: call)?.isEndless == true { fail(call, .stopped) }
+    ///
+    /// - Parameter keepingRenewals: Whether the lease keep-alive streams of gRPC clients continue.
+    package func endStreams(keepingRenewals: Bool = false) {
+        for call in transports.openCalls {
+            guard let method = method(of: call), method.isEndless else { continue }
+            if !keepingRenewals || method != .leaseKeepAlive || call.isGateway { fail(call, .stopped) }
+        }
         locks.endAll(.stopped)
         executeLockEffects()
     }

@@ -213,6 +213,9 @@ package final class HTTP2Filter {
         }
     }
 
+    /// Number of open streams once no new ones are accepted; nil before that, and after the close.
+    package var drainingStreamCount: Int? { state == .draining ? streams.count : nil }
+
     func stopAcceptingStreams() {
         state = .draining
         for id in deferredCalls.keys.sorted() { reset(id, .refusedStream) }

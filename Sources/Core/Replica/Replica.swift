@@ -20,6 +20,8 @@ package enum ReplicaInput: Sendable {
     indirect case monitoring(HTTPCall)
     /// A shutdown request (SIGTERM or SIGINT).
     case shutdownRequested
+    /// Only gRPC streams that renew leases, and their connections, are left after `ReplicaEnvironment.drainClients`.
+    case onlyRenewalsLeft
     /// No call and no connection of a client is left after `ReplicaEnvironment.drainClients`.
     case clientsDrained
 }
@@ -87,6 +89,7 @@ package final class Replica {
         case .peer(let event): handle(event)
         case .monitoring(let call): monitoring.handle(call)
         case .shutdownRequested: shutdown.request()
+        case .onlyRenewalsLeft: shutdown.onlyRenewalsLeft()
         case .clientsDrained: shutdown.clientsDrained()
         }
     }
@@ -121,7 +124,7 @@ package final class Replica {
     package func step(in environment: any ReplicaEnvironment) {
         services.resumeStreams()
         repeat {
-            if shutdown.endsStreams { services.endStreams() }
+            if shutdown.endsStreams { services.endStreams(keepingRenewals: shutdown.keepsRenewals) }
             for effect in node.takeEffects() { execute(effect, in: environment) }
             if shutdown.endsCalls { services.endCalls() }
         } while node.responses.isDiscarding || shutdown.advance(in: environment)
@@ -203,7 +206,8 @@ package protocol ReplicaEnvironment: AnyObject {
     func serveProbes()
     /// Starts to serve clients.
     func replicaIsReady()
-    /// Stops accepting connections and calls of clients. Result: `ReplicaInput.clientsDrained`.
+    /// Stops accepting connections and calls of clients. Results: `ReplicaInput.onlyRenewalsLeft`, then
+    /// `ReplicaInput.clientsDrained`.
     func drainClients()
     /// Cancels the remaining calls, and ends the process. Follows `drainClients`.
     ///

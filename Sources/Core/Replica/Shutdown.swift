@@ -4,8 +4,8 @@ internal import Primitives
 /// Ends a member in order: after a shutdown request, its removal from the cluster, or a failure.
 ///
 /// ```
-///  notBegun ──request──> transferring ──> draining ──> committing ──> finished
-///      └─────────────removal─────────────────^ └──removal or failure─────^
+///  notBegun ──request──> transferring ──> draining ──> endingRenewals ──> committing ──> finished
+///      └─────────────removal─────────────────^               └──────removal or failure──────^
 /// ```
 /// Each phase has a deadline, so that no peer, client or job can delay the end for long. A phase that times out loses
 /// no acknowledged write: changes that the backend lacks are in the log.
@@ -15,8 +15,11 @@ final class Shutdown {
         case notBegun
         /// A leader hands over to another voter, so that the cluster needs no election. Clients are still served.
         case transferring(deadline: UInt64)
-        /// New calls are rejected, and endless streams are ended. Other calls in progress may finish.
+        /// New calls are rejected, and endless streams are ended. Other calls in progress may finish. Meanwhile, the
+        /// streams that renew leases continue, because their clients may know no other member.
         case draining(deadline: UInt64)
+        /// These streams are ended, too.
+        case endingRenewals(deadline: UInt64)
         /// This number of freezes, the commit index, the key index and the backups are written.
         case committing(freezeCount: Int, deadline: UInt64)
         case finished
@@ -24,6 +27,8 @@ final class Shutdown {
 
     /// Time in nanoseconds for the calls in progress, and again for the last writes.
     private static let timeoutNanoseconds: UInt64 = 5_000_000_000
+    /// Time in nanoseconds for closing the connections of renewals. It is much shorter than any lease.
+    private static let closingNanoseconds: UInt64 = 250_000_000
 
     private let node: Node
     private var phase = Phase.notBegun
@@ -40,9 +45,12 @@ final class Shutdown {
     var endsStreams: Bool {
         switch phase {
         case .notBegun, .transferring: false
-        case .draining, .committing, .finished: !Canary.shutdownKeepsStreams.isChosen
+        case .draining, .endingRenewals, .committing, .finished: !Canary.shutdownKeepsStreams.isChosen
         }
     }
+
+    /// True if the streams that renew leases are exempt from `endsStreams`.
+    var keepsRenewals: Bool { if case .draining = phase { error == nil } else { false } }
 
     /// True if all calls must end. A removed member sends only the responses that its transport already has.
     var endsCalls: Bool {
@@ -53,7 +61,8 @@ final class Shutdown {
     var nextDeadline: UInt64 {
         switch phase {
         case .notBegun: .max
-        case .transferring(let deadline), .draining(let deadline), .committing(_, let deadline): deadline
+        case .transferring(let deadline), .draining(let deadline), .endingRenewals(let deadline): deadline
+        case .committing(_, let deadline): deadline
         case .finished: 0
         }
     }
@@ -67,9 +76,18 @@ final class Shutdown {
         phase = .transferring(deadline: node.now + node.settings.requestTimeoutNanoseconds)
     }
 
+    /// Handles the end of the last call that does not renew leases. Does nothing after the draining has timed out.
+    func onlyRenewalsLeft() {
+        guard case .draining(let deadline) = phase else { return }
+        phase = .endingRenewals(deadline: min(deadline, node.now + Self.closingNanoseconds))
+    }
+
     /// Handles the end of the last call and connection of a client. Does nothing after the draining has timed out.
     func clientsDrained() {
-        if case .draining = phase { phase = .draining(deadline: 0) }
+        switch phase {
+        case .draining, .endingRenewals: phase = .endingRenewals(deadline: 0)
+        case .notBegun, .transferring, .committing, .finished: break
+        }
     }
 
     func nodeStopped(_ error: NodeError) {
@@ -91,7 +109,7 @@ final class Shutdown {
             guard !node.leadership.isTransferring || error != nil || node.now >= deadline else { return false }
             if node.now >= deadline { reached(.shutdownTransferTimedOut) }
             drain(in: environment)
-        case .draining(let deadline):
+        case .draining(let deadline), .endingRenewals(let deadline):
             guard hasFailed || node.now >= deadline else { return false }
             if !hasFailed, deadline > 0 { reached(.shutdownDrainTimedOut) }
             if error == nil { commit() } else { finish(in: environment) }
@@ -121,6 +139,7 @@ final class Shutdown {
 
     private func drain(in environment: any ReplicaEnvironment) {
         phase = .draining(deadline: node.now + Self.timeoutNanoseconds)
+        if !Canary.shutdownExpiresLeases.isChosen { node.leases.stopExpiry() }
         environment.drainClients()
     }
 

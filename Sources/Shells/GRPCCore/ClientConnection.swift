@@ -301,6 +301,9 @@ final class ClientConnection {
         deliver()
     }
 
+    /// Number of open streams once no new ones are accepted; nil before that, and after the close.
+    var drainingStreamCount: Int? { filter.drainingStreamCount }
+
     /// Closes the connection because it uses too much memory.
     func evict() {
         filter.close(.enhanceYourCalm, text: "too_much_memory")

@@ -8,6 +8,21 @@ extension GRPCServer {
     /// True if no call and no connection is left after `beginDrain`.
     package var isDrained: Bool { isDraining && connections.isEmpty && activeCalls == 0 }
 
+    /// Undelivered output in bytes above which a connection is still sending the response of an ended call.
+    private static let maxDrainedByteCount = 16 << 10
+
+    /// Returns true if only the calls of one method, and their connections, are left after `beginDrain`.
+    package func isDrained(exceptFor method: MethodIndex) -> Bool {
+        var streamCount = 0
+        for connection in connections.values {
+            guard let count = connection.drainingStreamCount else { return false }
+            streamCount += count
+        }
+        return isDraining && streamCount == activeCalls
+            && openCalls.count { self.method(of: $0) == method } == activeCalls
+            && connections.values.allSatisfy { $0.socket.undeliveredByteCount <= Self.maxDrainedByteCount }
+    }
+
     /// Rejects new connections and calls, and sends GOAWAY to clients. Calls in progress continue: the owner polls
     /// until `isDrained`, and calls `cancelAllCalls` after its own timeout.
     package func beginDrain() {

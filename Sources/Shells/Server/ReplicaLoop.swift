@@ -23,7 +23,7 @@ internal import Synchronization
 final class ReplicaLoop {
     /// The state of the clients' connections during a shutdown.
     private enum Drain {
-        case notRequested, requested, inProgress, complete
+        case notRequested, requested, inProgress, onlyRenewals, complete
     }
 
     private let replica: Replica
@@ -180,7 +180,8 @@ final class ReplicaLoop {
 
     /// Waits for calls and events, and passes them to the member.
     private func wait() {
-        let longest = drain == .inProgress ? Self.maxDrainSleepNanoseconds : Self.maxSleepNanoseconds
+        let isDraining = drain == .inProgress || drain == .onlyRenewals
+        let longest = isDraining ? Self.maxDrainSleepNanoseconds : Self.maxSleepNanoseconds
         let sleepNanoseconds = mailbox.hasGatewayEvents ? 0 : replica.nanosecondsToNextWork(max: longest)
         frontEnds.wait(replica, timeoutNanoseconds: sleepNanoseconds)
         for input in mailbox.takeAll() { deliver(input) }
@@ -188,10 +189,7 @@ final class ReplicaLoop {
         let now = clock.monotonicNanoseconds()
         replica.handle(.tick(now: now))
         replica.handle(.unixTime(nanoseconds: clock.unixNanoseconds()))
-        if drain == .inProgress, frontEnds.isDrained, http.isDrained {
-            drain = .complete
-            replica.handle(.clientsDrained)
-        }
+        if isDraining { reportDrain() }
         compactionLog.update(replica)
         clusterLog.update(replica)
         if replica.leader != .none, exchange(&lastLeader, with: replica.leader) != replica.leader {
@@ -213,6 +211,17 @@ final class ReplicaLoop {
         acceptor.close()
         frontEnds.beginDrain()
         http.beginDrain()
+    }
+
+    private func reportDrain() {
+        if drain == .inProgress, http.isDrained, frontEnds.hasOnlyRenewals {
+            drain = .onlyRenewals
+            replica.handle(.onlyRenewalsLeft)
+        }
+        if drain == .onlyRenewals, frontEnds.isDrained {
+            drain = .complete
+            replica.handle(.clientsDrained)
+        }
     }
 
     private func deliver(_ input: ReplicaInput) {

@@ -1,6 +1,7 @@
 internal import ClientAPI
 internal import Edge
 internal import GRPCCore
+internal import Primitives
 internal import Replica
 
 /// The gRPC servers of a member, as its loop uses them: a `SingleFrontEnd` or `ParallelFrontEnds`.
@@ -20,6 +21,8 @@ protocol FrontEnds: AnyObject {
 
     /// Rejects new calls.
     func beginDrain()
+    /// True if only streams that renew leases, and their connections, are left.
+    var hasOnlyRenewals: Bool { get }
     /// True if no call and no connection is left.
     var isDrained: Bool { get }
     /// Cancels the remaining calls, and closes the servers.
@@ -35,6 +38,10 @@ extension FrontEnds {
 }
 
 extension GRPCServer: ClientCertificates {}
+
+extension GRPCServer {
+    var hasOnlyRenewals: Bool { isDrained(exceptFor: MethodIndex(EtcdMethod.leaseKeepAlive.rawValue)) }
+}
 
 /// One gRPC server on the loop's thread. It calls the services directly, which needs the least CPU time.
 final class SingleFrontEnd: FrontEnds {
@@ -59,6 +66,7 @@ final class SingleFrontEnd: FrontEnds {
     }
 
     func beginDrain() { server.beginDrain() }
+    var hasOnlyRenewals: Bool { server.hasOnlyRenewals }
     var isDrained: Bool { server.isDrained }
     func stop(_ replica: Replica) { server.drain(replica.services, timeoutNanoseconds: 0) }
 }

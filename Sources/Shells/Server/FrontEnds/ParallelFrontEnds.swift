@@ -83,6 +83,7 @@ final class ParallelFrontEnds: FrontEnds, @unchecked Sendable {
         for thread in threads { thread.beginDrain() }
     }
 
+    var hasOnlyRenewals: Bool { threads.allSatisfy(\.hasOnlyRenewals) }
     var isDrained: Bool { threads.allSatisfy(\.isDrained) }
 
     func stop(_ replica: Replica) {
@@ -97,7 +98,7 @@ final class ParallelFrontEnds: FrontEnds, @unchecked Sendable {
 /// `@unchecked Sendable`: only this thread uses the server between `start` and the end of `stop`.
 final class FrontEndThread: @unchecked Sendable {
     private enum Phase: UInt8, AtomicRepresentable {
-        case serving, draining, drained, stopping
+        case serving, draining, renewing, drained, stopping
     }
 
     private static let maxSleepNanoseconds: UInt64 = 60_000_000_000
@@ -128,11 +129,15 @@ final class FrontEndThread: @unchecked Sendable {
             frontEnd.execute(commands.withLock { exchange(&$0, with: []) })
         }
         while case let current = phase.load(ordering: .acquiring), current != .stopping {
-            if current == .draining { server.beginDrain() }
-            server.poll(frontEnd, timeoutNanoseconds: current == .draining ? 10_000_000 : Self.maxSleepNanoseconds)
+            let isDraining = current == .draining || current == .renewing
+            if isDraining { server.beginDrain() }
+            server.poll(frontEnd, timeoutNanoseconds: isDraining ? 10_000_000 : Self.maxSleepNanoseconds)
             round()
+            if current == .draining, server.hasOnlyRenewals {
+                _ = phase.compareExchange(expected: .draining, desired: .renewing, ordering: .releasing)
+            }
             if server.isDrained {
-                _ = phase.compareExchange(expected: .draining, desired: .drained, ordering: .releasing)
+                _ = phase.compareExchange(expected: .renewing, desired: .drained, ordering: .releasing)
             }
         }
         round()
@@ -156,6 +161,7 @@ final class FrontEndThread: @unchecked Sendable {
         wake()
     }
 
+    var hasOnlyRenewals: Bool { [.renewing, .drained].contains(phase.load(ordering: .acquiring)) }
     var isDrained: Bool { phase.load(ordering: .acquiring) == .drained }
 
     /// Cancels the remaining calls, and waits until the server is closed.

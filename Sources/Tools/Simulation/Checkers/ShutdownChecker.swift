@@ -8,7 +8,8 @@ internal import Store
 /// 1. It ends within the request timeout and two periods of five seconds, whatever peers, clients and jobs do.
 /// 2. A leader that is connected to another voter serves its clients until it has lost the leadership, or for the
 ///    request timeout.
-/// 3. No stream stays open once new calls are rejected, and no call once the node has stopped.
+/// 3. No stream stays open once new calls are rejected, and no call once the node has stopped. Only renewals continue
+///    while other calls are open.
 /// 4. Unless the last commit times out, the backend contains all entries that were applied when the last call ended.
 struct ShutdownChecker {
     private static let periodNanoseconds: UInt64 = 5_000_000_000
@@ -20,6 +21,7 @@ struct ShutdownChecker {
     /// Times of the member's clock, in nanoseconds.
     private var request: (time: UInt64, leaderTerm: Term?)?
     private var drain: (time: UInt64, appliedIndex: LogIndex)?
+    private var hasOnlyRenewals = false
     private var drainStart: UInt64 = 0
     private var lastCheck: UInt64 = 0
     /// Time since the request, without pauses of the process.
@@ -44,9 +46,12 @@ struct ShutdownChecker {
     }
 
     mutating func stepped(_ node: Node, _ transport: SimulatedTransport) {
-        if transport.hasEndlessStreams { violation = "keeps a stream open" }
+        if transport.hasEndlessStreams(exceptRenewals: !hasOnlyRenewals) { violation = "keeps a stream open" }
         if node.isStopped, !transport.openCalls.isEmpty { violation = "keeps a call open after its removal" }
     }
+
+    /// Records that only renewals are left. Returns false if this was already known.
+    mutating func onlyRenewalsLeft() -> Bool { !exchange(&hasOnlyRenewals, with: true) }
 
     /// Records that no call is left. Returns false if this was already known.
     mutating func drained(_ node: Node) -> Bool {

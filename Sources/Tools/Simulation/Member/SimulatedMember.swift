@@ -313,14 +313,17 @@ final class SimulatedMember {
 
     /// Records the lease revocations and transactions that the member proposed outside of a call. Only a leader does
     /// this.
-    func noteOwnProposals(after index: LogIndex) {
+    func noteOwnProposals(after index: LogIndex, isDuringShutdown: Bool = false) {
         guard node.state.raft.role == .leader else { return }
         guard index >= node.state.raft.log.compactedIndex, index < node.state.raft.log.lastIndex else { return }
         let log = node.state.raft.log
         for entry in log.entries(after: index, through: log.lastIndex) {
             switch (try? InternalRaftRequest(decoding: entry.data ?? []))?.operation {
             case .leaseRevoke(let revoke):
-                revocations.append(Revocation(id: LeaseID(revoke.id), index: entry.index, term: entry.term))
+                revocations.append(
+                    Revocation(
+                        id: LeaseID(revoke.id), index: entry.index, term: entry.term, isDuringShutdown: isDuringShutdown
+                    ))
             case .txn(let txn): lateTransactions.append((entry.index, txn))
             default: break
             }
@@ -350,9 +353,14 @@ final class SimulatedMember {
         if isRunning, transport.isDraining { shutdown.stepped(node, transport) }
     }
 
-    /// Notifies the core once the last call has ended during a shutdown. Returns false if there was nothing to report.
+    /// Notifies the core of the progress of a drain. Returns false if there was nothing to report.
     private func reportDrained() -> Bool {
-        guard isRunning, transport.isDraining, transport.openCalls.isEmpty, shutdown.drained(node) else { return false }
+        guard isRunning, transport.isDraining, transport.hasOnlyRenewals else { return false }
+        if shutdown.onlyRenewalsLeft() {
+            replica.handle(.onlyRenewalsLeft)
+            return true
+        }
+        guard transport.openCalls.isEmpty, shutdown.drained(node) else { return false }
         replica.handle(.clientsDrained)
         return true
     }
@@ -369,8 +377,9 @@ final class SimulatedMember {
         )
         // The entries are copied: a retained slice would cause the next append to copy the whole log.
         let waiting = applied < last ? Array(node.state.raft.log.entries(after: applied, through: last)) : []
+        let wasDraining = transport.isDraining
         replica.step(in: self)
-        noteOwnProposals(after: last)
+        noteOwnProposals(after: last, isDuringShutdown: wasDraining)
         noteApplied(after: applied, waiting: waiting)
     }
 }
@@ -446,6 +455,8 @@ extension SimulatedMember {
         var id: LeaseID
         var index: UInt64
         var term: UInt64
+        /// True if the member already rejected new calls.
+        var isDuringShutdown: Bool
     }
 }
 

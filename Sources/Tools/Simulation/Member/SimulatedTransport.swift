@@ -149,8 +149,17 @@ final class SimulatedTransport: CallTransport {
 
     // MARK: Member
 
-    /// True if a stream without an end of its own is open.
-    var hasEndlessStreams: Bool { openCalls.contains { self[$0]?.method.isEndless == true } }
+    /// Returns whether a stream without an end of its own is open.
+    func hasEndlessStreams(exceptRenewals: Bool) -> Bool {
+        openCalls.contains { self[$0]?.method.isEndless == true && !(exceptRenewals && isRenewal($0)) }
+    }
+
+    var hasOnlyRenewals: Bool { openCalls.allSatisfy(isRenewal) }
+
+    /// Returns whether a call is the lease keep-alive stream of a gRPC client.
+    private func isRenewal(_ id: CallID) -> Bool {
+        self[id].map { $0.method == .leaseKeepAlive && !$0.usesGateway } == true
+    }
 
     var isSendingSnapshot: Bool { openCalls.contains { self[$0]?.method == .snapshot } }
 
