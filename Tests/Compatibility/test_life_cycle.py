@@ -276,6 +276,21 @@ def test_renewals_continue_until_the_other_calls_have_ended(front_end_count):
         assert follower.process.wait(20) == 0
 
 
+def test_renewals_through_the_gateway_continue_during_a_shutdown():
+    with Server() as server, server.client() as client, socket.create_connection(("127.0.0.1", int(server.endpoint.rsplit(":", 1)[1])), 20) as holder:
+        def renew():
+            holder.sendall(b'\x81\x88\0\0\0\0{"ID":1}')
+            return holder.recv(4096)
+
+        client.call("Lease/LeaseGrant", ID=1, TTL=60)
+        holder.sendall(b"GET /v3/lease/keepalive HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
+                       b"Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Version: 13\r\n\r\n")
+        assert b" 101 " in holder.recv(4096) and b'"TTL":"60"' in renew()
+        server.process.terminate()
+        assert wait_until(lambda: not server.is_listening())
+        assert b'"TTL":"60"' in renew()
+
+
 def test_a_blocked_thread_does_not_prevent_the_exit(tmp_path):
     os.mkfifo(path := tmp_path / "audit")
     with open(os.open(path, os.O_RDONLY | os.O_NONBLOCK), "rb"), Server(flags=["--audit-log", str(path)]) as server, server.client() as client:

@@ -226,8 +226,8 @@ import Testing
         #expect(try committedIndex() == environment.node.appliedIndex && environment.stops.count == 1)
     }
 
-    @Test(arguments: [(false, 5), (true, 10)] as [(Bool, UInt64)])
-    func clientsAndTheDiskEachDelayAShutdownByFiveSeconds(isStoreHung: Bool, seconds: UInt64) throws {
+    @Test(arguments: [(false, 7), (true, 12)] as [(Bool, UInt64)])
+    func clientsDelayAShutdownByTheRequestTimeoutAndTheDiskByFiveSeconds(isStoreHung: Bool, seconds: UInt64) throws {
         let environment = try TestEnvironment(NoCalls())
         environment.isStoreHung = isStoreHung
         environment.settle()

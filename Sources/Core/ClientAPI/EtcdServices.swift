@@ -307,11 +307,11 @@ package final class EtcdServices: CallHandler {
     /// Ends the endless streams and the pending lock requests, because the member is shutting down. Their clients
     /// reconnect to other members.
     ///
-    /// - Parameter keepingRenewals: Whether the lease keep-alive streams of gRPC clients continue.
+    /// - Parameter keepingRenewals: Whether the lease keep-alive streams continue.
     package func endStreams(keepingRenewals: Bool = false) {
         for call in transports.openCalls {
             guard let method = method(of: call), method.isEndless else { continue }
-            if !keepingRenewals || method != .leaseKeepAlive || call.isGateway { fail(call, .stopped) }
+            if !keepingRenewals || method != .leaseKeepAlive { fail(call, .stopped) }
         }
         locks.endAll(.stopped)
         executeLockEffects()

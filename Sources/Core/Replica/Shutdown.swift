@@ -25,7 +25,7 @@ final class Shutdown {
         case finished
     }
 
-    /// Time in nanoseconds for the calls in progress, and again for the last writes.
+    /// Time in nanoseconds for the last writes, and for the last responses of a removed member.
     private static let timeoutNanoseconds: UInt64 = 5_000_000_000
     /// Time in nanoseconds for closing the connections of renewals. It is much shorter than any lease.
     private static let closingNanoseconds: UInt64 = 250_000_000
@@ -138,7 +138,9 @@ final class Shutdown {
     }
 
     private func drain(in environment: any ReplicaEnvironment) {
-        phase = .draining(deadline: node.now + Self.timeoutNanoseconds)
+        // As in etcd. After five seconds, more Go clients would miss the restart between two of their dials.
+        let timeout = error == nil ? node.settings.requestTimeoutNanoseconds : Self.timeoutNanoseconds
+        phase = .draining(deadline: node.now + timeout)
         if !Canary.shutdownExpiresLeases.isChosen { node.leases.stopExpiry() }
         environment.drainClients()
     }

@@ -8,8 +8,9 @@ extension GRPCServer {
     /// True if no call and no connection is left after `beginDrain`.
     package var isDrained: Bool { isDraining && connections.isEmpty && activeCalls == 0 }
 
-    /// Undelivered output in bytes above which a connection is still sending the response of an ended call.
-    private static let maxDrainedByteCount = 16 << 10
+    /// Undelivered output in bytes above which a connection may still be sending the response of an ended call. A few
+    /// small messages are usually in flight on some connection.
+    private static let maxDrainedByteCount = 256
 
     /// Returns true if only the calls of one method, and their connections, are left after `beginDrain`.
     package func isDrained(exceptFor method: MethodIndex) -> Bool {

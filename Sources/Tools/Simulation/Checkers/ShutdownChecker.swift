@@ -5,7 +5,7 @@ internal import Store
 
 /// Checks the requested shutdown of one process:
 ///
-/// 1. It ends within the request timeout and two periods of five seconds, whatever peers, clients and jobs do.
+/// 1. It ends within two request timeouts and five seconds, whatever peers, clients and jobs do.
 /// 2. A leader that is connected to another voter serves its clients until it has lost the leadership, or for the
 ///    request timeout.
 /// 3. No stream stays open once new calls are rejected, and no call once the node has stopped. Only renewals continue
@@ -62,7 +62,7 @@ struct ShutdownChecker {
 
     mutating func ended(_ node: Node) {
         // If the calls ended late, the last commit had already begun.
-        guard let drain, drain.time - drainStart < Self.periodNanoseconds,
+        guard let drain, drain.time - drainStart < node.settings.requestTimeoutNanoseconds,
             node.now - drain.time < Self.periodNanoseconds, node.store.committedIndex < drain.appliedIndex
         else { return }
         violation = "ends with entry \(node.store.committedIndex) in the backend, but had applied \(drain.appliedIndex)"
@@ -75,7 +75,7 @@ struct ShutdownChecker {
         runningNanoseconds += min(node.now - lastCheck, Self.maxGapNanoseconds)
         lastCheck = node.now
         // Each of the three phases can end with a late check.
-        let limit = node.settings.requestTimeoutNanoseconds + 2 * Self.periodNanoseconds + 3 * Self.maxGapNanoseconds
+        let limit = 2 * node.settings.requestTimeoutNanoseconds + Self.periodNanoseconds + 3 * Self.maxGapNanoseconds
         guard runningNanoseconds <= limit else { throw SimulationFailure("shutdown: \(name) does not end") }
     }
 }

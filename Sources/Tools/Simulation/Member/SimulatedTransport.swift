@@ -151,14 +151,14 @@ final class SimulatedTransport: CallTransport {
 
     /// Returns whether a stream without an end of its own is open.
     func hasEndlessStreams(exceptRenewals: Bool) -> Bool {
-        openCalls.contains { self[$0]?.method.isEndless == true && !(exceptRenewals && isRenewal($0)) }
+        openCalls.contains {
+            self[$0]?.method.isEndless == true && !(exceptRenewals && self[$0]?.method == .leaseKeepAlive)
+        }
     }
 
-    var hasOnlyRenewals: Bool { openCalls.allSatisfy(isRenewal) }
-
-    /// Returns whether a call is the lease keep-alive stream of a gRPC client.
-    private func isRenewal(_ id: CallID) -> Bool {
-        self[id].map { $0.method == .leaseKeepAlive && !$0.usesGateway } == true
+    /// True if all open calls are lease keep-alive streams of gRPC clients.
+    var hasOnlyRenewals: Bool {
+        openCalls.allSatisfy { self[$0]?.method == .leaseKeepAlive && self[$0]?.usesGateway == false }
     }
 
     var isSendingSnapshot: Bool { openCalls.contains { self[$0]?.method == .snapshot } }
