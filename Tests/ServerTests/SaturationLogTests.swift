@@ -40,6 +40,13 @@ import Testing
         #expect(hintCount(seconds: 3660, busyPercent: 95) == 2)
     }
 
+    @Test func aJumpOfTheClockByYearsCountsAsIdleTime() {
+        let (counter, tenYears) = (Counter(), UInt64(10 * 365 * 86_400) * 1_000_000_000)
+        var log = SaturationLog(logger: Logger(label: "test") { _ in Handler(counter: counter) }, frontEndCount: 1)
+        for now in [0, tenYears] { log.update(now: now, idleNanoseconds: now) }
+        #expect(counter.count.load(ordering: .relaxed) == 0)
+    }
+
     @Test func thereIsNoHintWithIdleTimeOrSeveralFrontEnds() {
         #expect(hintCount(seconds: 600, busyPercent: 80) == 0)
         #expect(hintCount(seconds: 600, busyPercent: 100, frontEndCount: 2) == 0)

@@ -25,7 +25,7 @@ struct SaturationLog {
         let duration = now - start.time
         guard duration >= Self.periodNanoseconds else { return }
         self.start = (now, idleNanoseconds)
-        let busyPercent = 100 - min(100, (idleNanoseconds - start.idleNanoseconds) * 100 / duration)
+        let busyPercent = 100 - min(100, (idleNanoseconds - start.idleNanoseconds) / (duration / 100))
         guard busyPercent >= Self.minBusyPercent, now >= nextHint, frontEndCount == 1 else { return }
         nextHint = now + Self.pauseNanoseconds
         logger.warning(
