@@ -276,6 +276,34 @@ def test_renewals_continue_until_the_other_calls_have_ended(front_end_count):
         assert follower.process.wait(20) == 0
 
 
+def test_a_renewal_after_the_time_to_live_succeeds_during_a_shutdown():
+    with Server() as server, HTTP2Client(server.endpoint) as stranger, HTTP2Client(server.endpoint) as holder:
+        delay_shutdown(stranger)
+        holder.call("Lease/LeaseGrant", ID=1, TTL=3)
+        stream = holder.start_call("Lease/LeaseKeepAlive", ID=1)
+        assert holder.wait(lambda: stream.body)
+        server.process.terminate()
+        assert not holder.wait(lambda: stream.is_closed, 3.5)
+        holder.write(stream, request_message("Lease/LeaseKeepAlive", ID=1))
+        holder.wait(lambda: stream.is_closed or len(stream.messages("Lease/LeaseKeepAlive")) == 2)
+        assert [response["TTL"] for response in stream.messages("Lease/LeaseKeepAlive")] == [3, 3]
+
+
+def test_the_end_of_the_renewals_does_not_cut_a_response_of_their_connection():
+    """The end of the response waits in the server's socket, which would answer the client's next frame with a reset after the exit."""
+    with Server() as server, HTTP2Client(server.endpoint, receive_buffer=2048) as holder:
+        holder.call("Lease/LeaseGrant", ID=1, TTL=60)
+        holder.call("KV/Put", key=b"k", value=bytes(12_000))
+        renewals = holder.start_call("Lease/LeaseKeepAlive", ID=1)
+        assert holder.wait(lambda: renewals.body)
+        response = holder.start_call("KV/Range", ends=True, key=b"k")
+        assert holder.wait(lambda: response.blocks)
+        server.process.terminate()
+        assert wait_until(lambda: not server.is_listening())
+        time.sleep(1.5)
+        assert holder.ping() and holder.finish(response).grpc_status == (0, "")
+
+
 def test_renewals_through_the_gateway_continue_during_a_shutdown():
     with Server() as server, server.client() as client, socket.create_connection(("127.0.0.1", int(server.endpoint.rsplit(":", 1)[1])), 20) as holder:
         def renew():

@@ -266,7 +266,7 @@
     case shutdownKeepsLeadership
     /// Watches stay open during a shutdown, so their clients do not move to another member.
     case shutdownKeepsStreams
-    /// A leader revokes expired leases while its shutdown refuses their renewals.
+    /// Leases expire while the leader's shutdown refuses the connections of their clients.
     case shutdownExpiresLeases
     /// A removed member keeps calls open that it can no longer complete.
     case removalKeepsCalls

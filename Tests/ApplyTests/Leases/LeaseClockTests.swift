@@ -63,6 +63,20 @@ import Testing
         }
     }
 
+    @Test func aFrozenClockReturnsOnlyTheLeasesThatHadExpired() throws {
+        var clock = clock()
+        clock.promote(in: Term(3), lessor)
+        try grant(1, 2, &clock, now: 0)
+        try grant(2, 4, &clock, now: 0)
+        clock.advance(to: 3 * Self.second)
+        clock.freeze()
+        #expect(clock.nextDeadline != nil)
+        #expect(expired(&clock, now: 60 * Self.second) == [1])
+        #expect(clock.nextDeadline == nil)
+        try renew(2, &clock, now: 61 * Self.second)
+        #expect(expired(&clock, now: 120 * Self.second) == [])
+    }
+
     @Test func aRenewalRestartsTheTimeToLive() throws {
         var clock = clock()
         clock.promote(in: Term(3), lessor)

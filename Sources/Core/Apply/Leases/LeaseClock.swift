@@ -32,6 +32,8 @@ package struct LeaseClock {
     private var fresh: [Int] = []
     /// The last reading of the clock, in nanoseconds.
     private var now: UInt64
+    /// True if `now` no longer changes.
+    private var isFrozen = false
     /// Timers for the expiry of leases, and for retries of failed revocations.
     private var alarms = TimerWheel(now: 0)
     /// Timers for the next checkpoint of each lease.
@@ -157,10 +159,11 @@ package struct LeaseClock {
 
     // MARK: Timers
 
-    /// Sets the current time.
+    /// Sets the current time, unless the clock is frozen.
     ///
     /// - Parameter now: Nanoseconds of the monotonic clock. Must not decrease.
     package mutating func advance(to now: UInt64) {
+        guard !isFrozen else { return }
         for index in fresh where expiries[index] != Self.never && !alarms.isSet(index) {
             setExpiry(of: index, at: expiries[index] + (now - self.now))
             alarms.set(index, deadline: Self.tick(after: expiries[index]))
@@ -169,12 +172,16 @@ package struct LeaseClock {
         self.now = now
     }
 
+    /// Stops the time permanently. No further lease expires, so each of the others can still be renewed.
+    package mutating func freeze() { isFrozen = true }
+
     /// Earliest time at which a lease may expire or need a checkpoint, in nanoseconds; nil if no timer is set.
     ///
     /// The getter is `mutating` only to prevent an implicit copy of the clock.
     package var nextDeadline: UInt64? {
         mutating get {
             let tick = min(alarms.nextDeadline ?? .max, checkpoints.nextDeadline ?? .max)
+            if isFrozen, tick > now / Self.tickNanoseconds { return nil }
             return tick == .max ? nil : tick * Self.tickNanoseconds
         }
     }

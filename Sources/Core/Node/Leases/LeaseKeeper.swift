@@ -53,7 +53,6 @@ package final class LeaseKeeper: Component {
     var waitingRevocations = WaitingRevocations()
     /// Earliest time of the next check for expired leases, in nanoseconds of the monotonic clock.
     var nextCheck: UInt64 = 0
-    private var isExpiryStopped = false
     /// Renewals that arrived after their lease had expired. They wait for its revocation.
     private var lateRenewals: [LeaseID: [Request]] = [:]
     /// Renewals of known leases that wait for the next step.
@@ -381,7 +380,7 @@ package final class LeaseKeeper: Component {
     var nextDeadline: UInt64 {
         if !arrivedRenewals.isEmpty { return 0 }
         // Only a leader's clock runs.
-        guard clock.term != nil, !isExpiryStopped else { return earliestDeadline }
+        guard clock.term != nil else { return earliestDeadline }
         if !expired.isEmpty && revocationCount < Self.maxRevocationCount { return 0 }
         return min(earliestDeadline, clock.nextDeadline.map { max($0, nextCheck) } ?? .max)
     }
@@ -409,14 +408,15 @@ package final class LeaseKeeper: Component {
             reached(.nodeLeaseClockStopped)
             return stopClock()
         }
-        if isExpiryStopped { return }
         if state.now >= nextCheck { checkExpiry() }
         proposeRevocations()
     }
 
-    /// Proposes no further revocation or checkpoint, because this member shuts down and refuses new connections, so
-    /// that clients may be unable to renew. The next leader restarts the time of all leases.
-    package func stopExpiry() { isExpiryStopped = true }
+    /// Lets no further lease expire, because this member shuts down and refuses new connections, so that clients may be
+    /// unable to renew. The next leader restarts the time of all leases.
+    ///
+    /// Leases that have already expired are still revoked, because their renewals wait for that.
+    package func stopExpiry() { clock.freeze() }
 
     func storeReplaced() { stopClock() }
 

@@ -5,7 +5,7 @@ internal import Primitives
 ///
 /// A lease lasts for its TTL from some time after the call that granted or renewed it, measured by the leader's clock,
 /// and longer if the leader changes. It must therefore not expire before its TTL has elapsed since the call on the
-/// fastest possible clock. Nor may it expire at a member whose shutdown rejects new calls.
+/// fastest possible clock. The time during which a member's shutdown rejects new calls does not count.
 struct ClusterLeases {
     /// For each lease, the virtual time in nanoseconds before which no member may propose its expiry.
     private var earliestEnds: [LeaseID: UInt64] = [:]
@@ -17,7 +17,7 @@ struct ClusterLeases {
     /// Time at which the latest revocation of each lease was applied.
     private var lastEnds: [LeaseID: UInt64] = [:]
     /// Times at which leaders appended revocations to their log, by index and term of the log entry.
-    private var proposals: [[UInt64]: (time: UInt64, isDuringShutdown: Bool)] = [:]
+    private var proposals: [[UInt64]: UInt64] = [:]
     /// Time at which the leader of each term was elected.
     private var elections: [Term: UInt64] = [:]
     private let driftThousandths: UInt64
@@ -68,23 +68,24 @@ struct ClusterLeases {
 
     /// Records that a leader appends a revocation to its log. If it is no longer the leader, the revocation may have no
     /// effect.
-    mutating func isProposed(_ revocation: SimulatedMember.Revocation, now: UInt64) {
-        proposals[[revocation.index, revocation.term]] = (now, revocation.isDuringShutdown)
+    ///
+    /// - Parameter time: The current time, or the time since which the leader's shutdown rejects new calls.
+    mutating func isProposed(_ revocation: SimulatedMember.Revocation, at time: UInt64) {
+        proposals[[revocation.index, revocation.term]] = time
     }
 
     /// Checks a revocation when the first member applies it. It comes from a client or from a leader.
     mutating func isApplied(_ id: LeaseID, by entry: RaftEntry, now: UInt64) throws(SimulationFailure) {
-        let (time, isDuringShutdown) = proposals[[entry.index, entry.term]] ?? (now, false)
+        let time = proposals[[entry.index, entry.term]] ?? now
         // A proposal from before the previous revocation was meant for the previous lease.
         let end = max(earliestEnds.removeValue(forKey: id) ?? 0, lastEnds.updateValue(now, forKey: id) ?? 0)
         if let requestID = entry.request?.header?.id, clientRevocations.remove(requestID) != nil { return }
-        guard time < end || isDuringShutdown else {
+        guard time < end else {
             expiryCount += 1
             return
         }
         guard let count = delayedRevocations[id], count > 0 else {
-            let reason = time < end ? "before its earliest expiry at \(end)" : "during a shutdown"
-            throw SimulationFailure("lease \(id) was revoked at \(time), \(reason)")
+            throw SimulationFailure("lease \(id) was revoked at \(time), before its earliest expiry at \(end)")
         }
         delayedRevocations[id] = count - 1
     }

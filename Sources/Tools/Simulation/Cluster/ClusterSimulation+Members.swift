@@ -97,7 +97,8 @@ extension ClusterSimulation {
         repeat {
             // Applied entries are processed before responses, so that the history contains a write before its
             // client receives the response.
-            for revocation in member.takeRevocations() { leases.isProposed(revocation, now: now) }
+            if member.drainTime == nil, !member.acceptsCalls { member.drainTime = now }
+            for revocation in member.takeRevocations() { leases.isProposed(revocation, at: member.drainTime ?? now) }
             // The history of a cluster takes the order of transactions from the committed log.
             _ = member.takeLateTransactions()
             try noteApplied(member, host)

@@ -51,6 +51,8 @@ final class SimulatedMember {
     private(set) var servesProbes = false
     /// The error that stopped the member; nil while it runs.
     private(set) var stopError: NodeError?
+    /// Virtual time of the cluster in nanoseconds since which the member rejects new calls.
+    var drainTime: UInt64?
     /// True after a requested shutdown. The process then only completes the jobs in its queues.
     private(set) var isExiting = false
     /// True until the member stops or exits.
@@ -313,17 +315,14 @@ final class SimulatedMember {
 
     /// Records the lease revocations and transactions that the member proposed outside of a call. Only a leader does
     /// this.
-    func noteOwnProposals(after index: LogIndex, isDuringShutdown: Bool = false) {
+    func noteOwnProposals(after index: LogIndex) {
         guard node.state.raft.role == .leader else { return }
         guard index >= node.state.raft.log.compactedIndex, index < node.state.raft.log.lastIndex else { return }
         let log = node.state.raft.log
         for entry in log.entries(after: index, through: log.lastIndex) {
             switch (try? InternalRaftRequest(decoding: entry.data ?? []))?.operation {
             case .leaseRevoke(let revoke):
-                revocations.append(
-                    Revocation(
-                        id: LeaseID(revoke.id), index: entry.index, term: entry.term, isDuringShutdown: isDuringShutdown
-                    ))
+                revocations.append(Revocation(id: LeaseID(revoke.id), index: entry.index, term: entry.term))
             case .txn(let txn): lateTransactions.append((entry.index, txn))
             default: break
             }
@@ -377,9 +376,8 @@ final class SimulatedMember {
         )
         // The entries are copied: a retained slice would cause the next append to copy the whole log.
         let waiting = applied < last ? Array(node.state.raft.log.entries(after: applied, through: last)) : []
-        let wasDraining = transport.isDraining
         replica.step(in: self)
-        noteOwnProposals(after: last, isDuringShutdown: wasDraining)
+        noteOwnProposals(after: last)
         noteApplied(after: applied, waiting: waiting)
     }
 }
@@ -455,8 +453,6 @@ extension SimulatedMember {
         var id: LeaseID
         var index: UInt64
         var term: UInt64
-        /// True if the member already rejected new calls.
-        var isDuringShutdown: Bool
     }
 }
 
