@@ -149,7 +149,7 @@ private final class FilteredConnection {
     @discardableResult
     private func grantOutput() -> Bool {
         let canGrant = filter.canGrantOutput
-        filter.grantOutput(now: now)
+        filter.grantOutput(now: now, sendingCount: backends[.grpc]?.openStreams.count ?? 0)
         assertAlways(canGrant != (context.grpcInput.isEmpty && context.httpInput.isEmpty), "a grant is not predicted")
         deliver()
         return canGrant

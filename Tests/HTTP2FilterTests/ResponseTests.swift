@@ -86,7 +86,8 @@ import Testing
     ///   - milliseconds: Time in which the client takes a chunk.
     ///   - endsTurn: True to give the last byte of each chunk to the last stream.
     private func chunk(
-        _ harness: Harness, streamCount: Int, turnCount: Int, milliseconds: UInt64 = 100, endsTurn: Bool = false
+        _ harness: Harness, streamCount: Int, turnCount: Int, milliseconds: UInt64 = 100, endsTurn: Bool = false,
+        sendingCount: Int = 0
     ) -> Int {
         let streams = (0..<UInt32(streamCount)).map { 2 * $0 + 1 }
         harness.connect(.grpc, stream: 1, ends: true)
@@ -98,13 +99,13 @@ import Testing
             harness.forward(from: .grpc, .data(endsTurn ? streams[streamCount - 1] : stream, [0]))
             _ = harness.takeInput(.grpc)
             harness.now += milliseconds * 1_000_000
-            harness.filter.grantOutput(now: harness.now)
+            harness.filter.grantOutput(now: harness.now, sendingCount: sendingCount)
             window = harness.context.grpcInput.suffix(4).reduce(0) { $0 << 8 | Int($1) }
         }
         return window
     }
 
-    @Test(arguments: [(100, 4, 256), (100, 8, 128), (100, 64, 16), (8192, 100, 16), (2048, 2048, 32)])
+    @Test(arguments: [(100, 4, 256), (100, 8, 128), (100, 64, 16), (8192, 100, 16), (2048, 2048, 16), (7800, 7800, 32)])
     func chunksShrinkWhileLargeResponsesWait(streamCount: Int, turnCount: Int, kibibytes: Int) {
         #expect(chunk(Harness(), streamCount: streamCount, turnCount: turnCount) == kibibytes << 10)
     }
@@ -113,6 +114,12 @@ import Testing
     @Test(arguments: [(250, 256), (400, 160)])
     func chunksShrinkLessForAFastClient(turnCount: Int, kibibytes: Int) {
         #expect(chunk(Harness(), streamCount: 500, turnCount: turnCount, milliseconds: 1) == kibibytes << 10)
+    }
+
+    /// Each chunk takes a millisecond, as it does if the core visits 8,192 streams for it.
+    @Test func theVisitsOfManyStreamsDoNotKeepChunksSmall() {
+        let size = chunk(Harness(), streamCount: 8192, turnCount: 4000, milliseconds: 1, sendingCount: 8192)
+        #expect(size == 256 << 10)
     }
 
     @Test func shortResponsesDoNotShrinkChunks() {

@@ -44,10 +44,12 @@ extension HTTP2Filter {
     package var canGrantOutput: Bool { grpcLink.map(needsGrant) == true || httpLink.map(needsGrant) == true }
 
     /// Lets the backends send their next chunks. The owner calls this when the client has accepted the earlier output.
-    package func grantOutput(now: UInt64) {
+    ///
+    /// - Parameter sendingCount: Approximate number of streams on which the gRPC core has an unsent message.
+    package func grantOutput(now: UInt64, sendingCount: Int = 0) {
         forEachLink { link in
             // The new speed applies to the next grant, so that `canGrantOutput` has predicted this one.
-            defer { link.turns.measure(now: now) }
+            defer { link.turns.measure(now: now, sendingCount: link.backend == .grpc ? sendingCount : 0) }
             guard needsGrant(link) else { return }
             let window = grantedWindow(of: link)
             context[input: link.backend].appendWindowUpdate(stream: 0, byteCount: window - link.outputWindow)

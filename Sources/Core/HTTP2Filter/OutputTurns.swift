@@ -4,15 +4,17 @@ internal import Primitives
 ///
 /// The core gives a whole chunk to the next stream, so a renewal or an event waits for one chunk of each large
 /// response. Smaller chunks shorten this wait, but the core visits all streams with output for each chunk. Chunks
-/// therefore shrink only as far as the client's speed requires.
+/// therefore shrink only as far as the client's speed requires, and the visits take only a part of a round. They would
+/// otherwise lower the measured speed, and so keep the chunks small.
 struct OutputTurns {
     /// Time in nanoseconds within which all waiting streams should have a turn.
     private static let roundNanoseconds: UInt64 = 250_000_000
     /// Size in bytes of the output that a round may always have. The socket's buffer delays a response by as much.
     private static let minRoundByteCount = 1 << 20
-    /// Minimum size in bytes of a chunk, as in grpc-go, and its minimum for each waiting stream. A visit takes 65 ns.
+    /// Minimum size in bytes of a chunk, as in grpc-go.
     private static let minChunkByteCount = HTTP2.defaultFrameByteCount
-    private static let minByteCountPerStream = 16
+    /// Maximum number of visits in the time of a round. A visit takes 65 to 140 ns.
+    private static let maxVisitCount = 250_000
 
     /// The stream of the latest DATA frames, and their total length in bytes.
     private var turn = (stream: UInt32(0), byteCount: 0)
@@ -22,6 +24,8 @@ struct OutputTurns {
     private var measurement: (start: UInt64?, byteCount: Int) = (nil, 0)
     /// Size in bytes of the output that the client takes in the time of a round; unlimited until it is measured.
     private var roundByteCount = Int.max
+    /// Number of streams with output, including those that have not had a turn.
+    private var sendingCount = 0
 
     /// Records a DATA frame of an open stream.
     mutating func count(_ header: FrameHeader, endsChunk: Bool) {
@@ -39,7 +43,8 @@ struct OutputTurns {
     }
 
     /// Updates the client's speed. Called when the client has accepted the earlier output.
-    mutating func measure(now: UInt64) {
+    mutating func measure(now: UInt64, sendingCount: Int) {
+        self.sendingCount = sendingCount
         if let start = measurement.start {
             guard now >= start + Self.roundNanoseconds else { return }
             roundByteCount = max(
@@ -53,6 +58,7 @@ struct OutputTurns {
     /// Maximum size in bytes of the next chunk.
     var maxChunkByteCount: Int {
         guard waitingCount > 0 else { return .max }
-        return max(roundByteCount / waitingCount, Self.minChunkByteCount, waitingCount * Self.minByteCountPerStream)
+        let maxChunkCount = max(1, Self.maxVisitCount / max(waitingCount, sendingCount))
+        return max(roundByteCount / min(waitingCount, maxChunkCount), Self.minChunkByteCount)
     }
 }

@@ -148,7 +148,7 @@ final class ClientConnection {
             abort()
         }
         if filter.isClosed, hasStreamsToReset { hasStreamsToReset = !filter.resetStreams() }
-        if socket.unsentByteCount == 0 { filter.grantOutput(now: server.now) }
+        if socket.unsentByteCount == 0 { filter.grantOutput(now: server.now, sendingCount: sendingCount) }
         deliver()
     }
 
