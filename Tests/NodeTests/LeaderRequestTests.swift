@@ -23,6 +23,34 @@ import Testing
         #expect(tokens.allSatisfy { (try? follower.reply(to: $0)?.get()) != nil })
     }
 
+    /// Returns whether a renewal is among the first two requests that are sent after the window has been full.
+    private func nextRenewalOvertakes(at follower: TestMember) -> Bool {
+        follower.node.leases.keepAlive(LeaseID(8), follower.token())
+        for request in exchange(&follower.requests, with: []).prefix(2) {
+            follower.node.peerRequests.completed(request.number, .failure(.rejected(status: 404, text: "")))
+        }
+        follower.pump()
+        return follower.requests.contains { if case .renewLease(LeaseID(8)) = $0.kind { true } else { false } }
+    }
+
+    @Test func clientsTakeTurns() throws {
+        let cluster = try TestCluster.ready()
+        defer { cluster.close() }
+        let follower = try cluster.followers()[0]
+        _ = renew(count: 2000, at: follower)
+        follower.node.nameClients { _ in "modest" }
+        #expect(nextRenewalOvertakes(at: follower))
+    }
+
+    @Test func aRenewalOvertakesTheOtherRequestsOfItsClient() throws {
+        let cluster = try TestCluster.ready()
+        defer { cluster.close() }
+        let follower = try cluster.followers()[0]
+        for _ in 0..<2000 { follower.node.leases.timeToLive(LeaseTimeToLiveRequest(), follower.token()) }
+        follower.pump()
+        #expect(nextRenewalOvertakes(at: follower))
+    }
+
     @Test func manyFollowersShareTheConnectionsOfTheLeader() throws {
         let cluster = try TestCluster.ready(count: 7)
         defer { cluster.close() }

@@ -162,6 +162,8 @@
     case rareErrorsBeginDetours
     /// Requests continue to use a leader's second URL after the first one works again.
     case detoursNeverEnd
+    /// The renewals of all clients wait behind the many requests of one.
+    case forwardingIgnoresTurns
 
     // MARK: Users
 

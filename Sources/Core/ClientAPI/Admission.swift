@@ -391,6 +391,7 @@ extension EtcdServices {
     }
 
     private func call(of token: RequestToken) -> CallID? {
+        if token.requester == .renewal { return renewals.call(of: token) }
         guard let caller = token.requester == .lock ? locks.caller(token) : token, caller.requester == .call else {
             return nil
         }

@@ -22,7 +22,7 @@ package final class EtcdServices: CallHandler {
     let responder: Responder
     private let rangeStreams: RangeStreamService
     private let watches: WatchService
-    private let renewals: LeaseKeepAliveService
+    let renewals: LeaseKeepAliveService
     private let snapshots: SnapshotService
     private let observations: ObserveService
     private var journal = RequestJournal()

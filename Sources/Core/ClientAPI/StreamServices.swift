@@ -175,6 +175,9 @@ final class LeaseKeepAliveService: StreamService {
         return stream.state
     }
 
+    /// Returns the stream of a renewal in the node; nil if the stream has ended.
+    func call(of token: RequestToken) -> CallID? { pending[token]?.stream.call }
+
     /// Stores the node's result of a renewal, and returns its stream; nil if the stream has ended.
     func complete(_ token: RequestToken, _ result: Result<EncodedResponse, EtcdError>) -> CallID? {
         guard let stream = removePending(token) else { return nil }

@@ -120,7 +120,8 @@ package final class PeerRequests {
 ///   └── retries <──┘
 /// ```
 /// Each attempt needs a connection to the leader, so their number is limited (`PeerRequest.maxForwardedCount`). Only
-/// the loss probes of `ForwardingWindow` exceed the limit.
+/// the loss probes of `ForwardingWindow` exceed the limit. Clients take turns, and so do the renewals and the other
+/// requests of a client.
 final class LeaderRequests: Component {
     /// The end of a forwarded request.
     enum Outcome {
@@ -132,6 +133,8 @@ final class LeaderRequests: Component {
     private struct Request {
         var kind: PeerRequest.Kind
         var token: RequestToken
+        /// The name under which the request takes its turn.
+        var flow: String
         /// Handles the outcome. Returns false if the request must be sent again.
         var complete: (Outcome) -> Bool
     }
@@ -152,13 +155,13 @@ final class LeaderRequests: Component {
 
     private let state: NodeState
     private let peerRequests: PeerRequests
-    /// The requests whose clients wait, by their numbers. The queues below can also contain the numbers of ended
-    /// requests.
+    /// The requests whose clients wait, by their numbers. The timers below can also belong to ended requests.
     private var requests: [UInt64: Request] = [:]
     private var numbers: [RequestToken: UInt64] = [:]
     private var lastNumber: UInt64 = 0
-    /// Requests that wait for a leader, or for the end of an attempt.
-    private var ready: Deque<UInt64> = []
+    /// Requests that wait for a leader, or for the end of an attempt. Their numbers serve as tokens, because a
+    /// completion can forward its client's token again.
+    private var ready = FairQueue<UInt64>()
     /// The clients' deadlines. They can arrive out of order, because a request may have waited elsewhere.
     private var deadlines = Heap<Timer>()
     /// The times of the next attempts, in order.
@@ -179,10 +182,17 @@ final class LeaderRequests: Component {
         _ kind: PeerRequest.Kind, _ token: RequestToken, deadline: UInt64, complete: @escaping (Outcome) -> Bool
     ) {
         lastNumber += 1
-        requests[lastNumber] = Request(kind: kind, token: token, complete: complete)
+        let client = Canary.forwardingIgnoresTurns.isChosen ? "" : state.clientName(token)
+        let flow = if case .renewLease = kind { "renewals of \(client)" } else { client }
+        requests[lastNumber] = Request(kind: kind, token: token, flow: flow, complete: complete)
         numbers[token] = lastNumber
-        ready.append(lastNumber)
+        makeReady(lastNumber)
         deadlines.insert(Timer(time: deadline, number: lastNumber))
+    }
+
+    /// Queues a request for its next attempt, unless it has ended.
+    private func makeReady(_ number: UInt64) {
+        if let flow = requests[number]?.flow { ready.add(number, RequestToken(rawValue: number), client: flow) }
     }
 
     /// Drops the request of a client that has gone. Other tokens are ignored.
@@ -196,7 +206,7 @@ final class LeaderRequests: Component {
         guard let request = requests.removeValue(forKey: number) else { return nil }
         if numbers[request.token] == number { numbers[request.token] = nil }
         while let first = deadlines.min, requests[first.number] == nil { deadlines.removeMin() }
-        while let first = ready.first, requests[first] == nil { ready.removeFirst() }
+        ready.remove(RequestToken(rawValue: number))
         return request
     }
 
@@ -230,29 +240,28 @@ final class LeaderRequests: Component {
     func step() {
         while let first = retries.first, first.time <= state.now {
             retries.removeFirst()
-            if requests[first.number] != nil { ready.append(first.number) }
+            makeReady(first.number)
         }
         if ready.isEmpty && windows.isEmpty { return }
         if state.isLeader, !ready.isEmpty {
             reached(.nodeBecameLeaderDuringRequest)
-            for number in exchange(&ready, with: []) { _ = take(number)?.complete(.isLeader) }
+            var waiting = exchange(&ready, with: FairQueue())
+            while let number = waiting.next() { _ = take(number)?.complete(.isLeader) }
         } else if let leader = remoteLeader {
             while hasRoom(at: leader.id), sendNext(to: leader) {}
             if state.now >= windows[leader.id]?.nextReviewTime ?? .max { review(leader) }
         }
     }
 
-    /// Begins an attempt of the first ready request. Returns false if there is none.
+    /// Begins an attempt of the request whose turn it is. Returns false if there is none.
     private func sendNext(to leader: ClusterMember) -> Bool {
-        while let request = ready.popFirst() {
-            guard let kind = requests[request]?.kind else { continue }
-            let (number, member) = (peerRequests.nextNumber, leader.id)
-            windows[member, default: ForwardingWindow()].add(
-                .init(number: number, request: request, isRepeatable: kind.isRepeatable, startTime: state.now))
-            peerRequests.send(kind, to: leader) { [unowned self] in attemptEnded(number, at: member, $0) }
-            return true
-        }
-        return false
+        guard let request = ready.next() else { return false }
+        guard let kind = requests[request]?.kind else { unreachable("the client of a ready request waits") }
+        let (number, member) = (peerRequests.nextNumber, leader.id)
+        windows[member, default: ForwardingWindow()].add(
+            .init(number: number, request: request, isRepeatable: kind.isRepeatable, startTime: state.now))
+        peerRequests.send(kind, to: leader) { [unowned self] in attemptEnded(number, at: member, $0) }
+        return true
     }
 
     /// Cancels lost and abandoned attempts, and sends a loss probe if the window stays full.
@@ -263,7 +272,7 @@ final class LeaderRequests: Component {
             windows[leader.id]?.review(now: state.now, needsRoom: !ready.isEmpty) { requests[$0.request] == nil } ?? []
         if windows[leader.id]?.count == 0 { windows[leader.id] = nil }
         peerRequests.cancel(cancelled.map(\.number))
-        ready += cancelled.map(\.request).filter { requests[$0] != nil }
+        for attempt in cancelled { makeReady(attempt.request) }
         if !hasRoom(at: leader.id), sendNext(to: leader) { reached(.nodeLeaderProbed) }
         while hasRoom(at: leader.id), sendNext(to: leader) {}
     }

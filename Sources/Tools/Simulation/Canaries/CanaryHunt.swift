@@ -69,12 +69,16 @@ package struct CanaryHunt: Sendable {
     /// More renewals than a follower forwards at a time.
     private static let manyRenewals =
         "clients=1200,urls=1,patience-milliseconds=0,delay-milliseconds=10,faults.dropped-requests=30,faults.stall=20"
+    private static let greedyRenewals =
+        "clients=50,greedy-calls=9000,faults=1,patience-milliseconds=0,delay-milliseconds=200"
     private static let shortPatience = "clients=50,faults=8,urls=2,outdated-urls=0,patience-milliseconds=1000"
     private static let outdatedURL = "clients=200,faults=8,urls=2,outdated-urls=1,patience-milliseconds=0"
     /// Leaders continue after a pause, and receive renewals before they learn of their successor.
     private static let pausedLeases =
         "members=3,leases=300,faults.pause=300,faults.isolate-leader=300,fault-nanoseconds=8000000000,clients=20,"
         + "patience-nanoseconds=10000000000,fault-interval-nanoseconds=2000000000"
+    private static let readsAtIsolatedLeaders =
+        "members=3,requests=1500,faults.isolate-leader=100,keys=2,\(manyReaders)"
     private static let manyDuplicates = "members=3,duplication=3000,delay-nanoseconds=80000000,clients=20,ranges=60"
     private static let longDiskHangs = "faults.shutdown=60,faults.hung-disk=60,fault-nanoseconds=10000000000"
 
@@ -101,8 +105,7 @@ package struct CanaryHunt: Sendable {
         case .storesOutdated, .segmentsRemovedEarly: Self(.cluster, 10, smallLogs)
         case .revisionBackAfterCompaction: Self(.member, 40, "compactions=100,watches=0")
         case .deletionLostAtCompaction: Self(.member, 40, "compactions=40,watches=8,deletes=60")
-        case .readIndexWithoutQuorum:
-            Self(.cluster, 80, "members=3,requests=1500,faults.isolate-leader=100,keys=2,\(manyReaders)")
+        case .readIndexWithoutQuorum: Self(.cluster, 80, readsAtIsolatedLeaders)
         case .readIndexBeforeOwnEntry, .handoverRepeatsProposals: Self(.cluster, 20, manyTransfers)
         case .readIndexNumberReused: Self(.cluster, 20, manyDuplicates)
         case .readsAreNotConfirmed, .usageKeepsReplacedRecords, .applyDependsOnRequester: Self(.cluster, 10)
@@ -124,6 +127,7 @@ package struct CanaryHunt: Sendable {
         case .lostAttemptsStay, .slowAttemptsRepeated: Self(.forwarding, 8, manyRenewals)
         case .abandonedAttemptsStay: Self(.forwarding, 10, shortPatience)
         case .detoursNeverEnd, .rareErrorsBeginDetours, .rejectionOverridesTimeout: Self(.forwarding, 8, outdatedURL)
+        case .forwardingIgnoresTurns: Self(.forwarding, 4, greedyRenewals)
         case .locksShared, .cancellationUnlocks: Self(.cluster, 10, "locks=8")
         case .permissionsOutdated, .authRevisionIgnored: Self(.cluster, 10, "user-requests=1000")
         case .leaseKeysUnchecked: Self(.cluster, 30, sharedLeases)

@@ -10,6 +10,8 @@ package enum ForwardingRun: SeededRun {
         var faultWeights = URLFault.allCases.map { _ in 1 }
         /// Number of clients. Each renews its own lease.
         var clientCount: Int
+        /// Number of renewals that one further client keeps in progress, each for its own lease.
+        var greedyCallCount = 0
         /// Time after which a client cancels its call; 0 if it waits for the member's timeout.
         var patienceMilliseconds: Int
         /// Time of a packet between the members.
@@ -26,12 +28,17 @@ package enum ForwardingRun: SeededRun {
             delayMilliseconds = [10, 20, 50][entropy.below(clientCount > 1000 ? 2 : 3)]
             urlCount = 1 + entropy.below(3)
             outdatedURLCount = entropy.below(2)
+            // A distant leader needs fewer calls for a long queue.
+            if clientCount == 50, patienceMilliseconds == 0, entropy.below(2) == 0 {
+                (greedyCallCount, delayMilliseconds, faultCount) = (9000, 200, 2)
+            }
         }
 
         package static var fields: [SettingField<Self>] {
             [
                 .init("faults", \.faultCount, smallest: 0), .init("clients", \.clientCount, smallest: 1),
                 .init("urls", \.urlCount, smallest: 1), .init("outdated-urls", \.outdatedURLCount, smallest: 0),
+                .init("greedy-calls", \.greedyCallCount, smallest: 0),
                 .init("patience-milliseconds", \.patienceMilliseconds),
                 .init("delay-milliseconds", \.delayMilliseconds),
             ]

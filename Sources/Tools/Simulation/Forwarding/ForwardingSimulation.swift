@@ -13,6 +13,7 @@ internal import SimulatedPlatform
 ///
 /// Raft's streams are open and keep working. Times are in milliseconds. The rules:
 /// * Once the fault has ended, or its errors have revealed a working URL, each renewal succeeds soon.
+/// * This also holds beside a client with thousands of renewals.
 /// * A request that is only slow is not repeated.
 /// * The number of connections is limited, and none outlasts its client for long.
 /// * As in etcd, rare errors divert no other requests, and silence does not let an outdated URL decide.
@@ -37,8 +38,6 @@ final class ForwardingSimulation {
     }
 
     private static let round = 10
-    /// A second until a loss probe, and the time to send all waiting requests.
-    private static let maxWait = 2500
     /// Ten loss probes and a trial per second, until their timeouts.
     private static let maxExchangeCount = PeerRequest.maxForwardedCount + 110
 
@@ -52,13 +51,16 @@ final class ForwardingSimulation {
     /// By twice the number of the request, plus one for a trial.
     private var exchanges: [UInt64: Exchange] = [:]
     private var detour = PeerDetour()
-    private var clients = RenewingClients(count: 0, patience: 0, now: 0)
+    private var clients = RenewingClients(count: 0, greedyCount: 0, patience: 0, now: 0)
     private var fault: (kind: URLFault, endTime: Int)?
     /// The time from which new renewals must succeed.
     private var servedTime = 0
 
     private var leader: SimulatedMember { members[members[0].node.state.raft.role == .leader ? 0 : 1] }
     private var follower: SimulatedMember { members[members[0].node.state.raft.role == .leader ? 1 : 0] }
+    /// A second until a loss probe or a trial, and the time to send all waiting requests. At a distant leader, the
+    /// trial, a last diverted attempt, the wait for the window and the renewal itself take five round trips.
+    private var maxWait: Int { max(2500, 1500 + 10 * settings.delayMilliseconds) }
     private var workingURLCount: Int { max(1, settings.urlCount - settings.outdatedURLCount) }
 
     init(seed: UInt64, settings: ForwardingRun.Settings) throws(SimulationFailure) {
@@ -104,14 +106,16 @@ final class ForwardingSimulation {
             guard now < 60_000 else { throw SimulationFailure("the members do not become ready") }
             try advance(Self.round)
         }
-        for index in 0..<settings.clientCount {
+        for index in 0..<settings.clientCount + settings.greedyCallCount {
             var request = LeaseGrantRequest()
             (request.id, request.ttl) = (Int64(index + 1), 3600)
             leader.call(.leaseGrant, request, CallNumber(rawValue: UInt64(index)))
             if index % 100 == 99 { try advance(4 * settings.delayMilliseconds) }
         }
         try advance(1000)
-        clients = RenewingClients(count: settings.clientCount, patience: settings.patienceMilliseconds, now: now)
+        clients = RenewingClients(
+            count: settings.clientCount, greedyCount: settings.greedyCallCount, patience: settings.patienceMilliseconds,
+            now: now)
         try advance(entropy.below(2000))
     }
 
@@ -137,7 +141,7 @@ final class ForwardingSimulation {
             clock.advance(nanoseconds: UInt64(Self.round) * 1_000_000)
             for member in members { member.tick() }
             for event in events.removeValue(forKey: now / Self.round) ?? [] { try handle(event) }
-            try clients.step(follower, now: now, servedTime: servedTime, maxWait: Self.maxWait)
+            try clients.step(follower, now: now, servedTime: servedTime, maxWait: maxWait)
             for member in members { try collect(member) }
             if now.isMultiple(of: 100) { try checkConnections() }
             trace.add("round", [UInt64(now), UInt64(exchanges.count)], "\(now): \(exchanges.count) requests")

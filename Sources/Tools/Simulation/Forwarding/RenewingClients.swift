@@ -5,6 +5,8 @@ internal import Primitives
 /// Clients that each renew one lease, and repeat a failed renewal at once. Times are in milliseconds.
 struct RenewingClients {
     private struct Client {
+        /// True if it is one of the calls of a client that renews without a pause, and that may have to wait.
+        let isGreedy: Bool
         var call: (number: CallNumber, startTime: Int)?
         var nextTime: Int
         /// The start of the first unsuccessful call that the member should be able to serve.
@@ -20,8 +22,9 @@ struct RenewingClients {
     private(set) var callCount = 0
 
     /// - Parameter patience: Time after which a client cancels its call; 0 for never.
-    init(count: Int, patience: Int, now: Int) {
-        clients = (0..<count).map { Client(nextTime: now + $0 * Self.interval / count) }
+    init(count: Int, greedyCount: Int, patience: Int, now: Int) {
+        clients = (0..<count).map { Client(isGreedy: false, nextTime: now + $0 * Self.interval / count) }
+        clients += repeatElement(Client(isGreedy: true, nextTime: now), count: greedyCount)
         self.patience = patience
     }
 
@@ -38,7 +41,9 @@ struct RenewingClients {
             guard let index = indices.removeValue(forKey: number) else { continue }
             let ttl = (try? LeaseKeepAliveResponse(decoding: result.get().body))?.ttl ?? 0
             clients[index].call = nil
-            if ttl > 0 { (clients[index].nextTime, clients[index].waitingSince) = (now + Self.interval, nil) }
+            if ttl > 0, !clients[index].isGreedy {
+                (clients[index].nextTime, clients[index].waitingSince) = (now + Self.interval, nil)
+            }
         }
         for index in clients.indices {
             if let call = clients[index].call, patience > 0, now >= call.startTime + patience {
@@ -49,7 +54,7 @@ struct RenewingClients {
                 renew(index, at: member, now: now)
                 clients[index].waitingSince = clients[index].waitingSince ?? now
             }
-            if now < servedTime { clients[index].waitingSince = nil }
+            if now < servedTime || clients[index].isGreedy { clients[index].waitingSince = nil }
             if let since = clients[index].waitingSince, now > since + maxWait {
                 throw SimulationFailure("lease \(index + 1) has not been renewed \(maxWait) ms after its call")
             }
@@ -64,6 +69,7 @@ struct RenewingClients {
         var request = LeaseKeepAliveRequest()
         request.id = Int64(index + 1)
         (indices[number], clients[index].call) = (index, (number, now))
-        member.transport.start(.leaseKeepAlive, number, request.encoded())
+        let sender = clients[index].isGreedy ? CallSender.certificate(Bytes(text: "greedy")) : .administrator
+        member.transport.start(.leaseKeepAlive, number, request.encoded(), as: sender)
     }
 }
