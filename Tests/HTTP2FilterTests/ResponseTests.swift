@@ -105,7 +105,7 @@ import Testing
         return window
     }
 
-    @Test(arguments: [(100, 4, 256), (100, 8, 128), (100, 64, 16), (8192, 100, 16), (2048, 2048, 16), (7800, 7800, 32)])
+    @Test(arguments: [(100, 4, 256), (100, 8, 128), (100, 64, 16), (8192, 100, 16), (2048, 2048, 16), (8192, 8192, 32)])
     func chunksShrinkWhileLargeResponsesWait(streamCount: Int, turnCount: Int, kibibytes: Int) {
         #expect(chunk(Harness(), streamCount: streamCount, turnCount: turnCount) == kibibytes << 10)
     }
@@ -119,7 +119,7 @@ import Testing
     /// Each chunk takes a millisecond, as it does if the core visits 8,192 streams for it.
     @Test func theVisitsOfManyStreamsDoNotKeepChunksSmall() {
         let size = chunk(Harness(), streamCount: 8192, turnCount: 4000, milliseconds: 1, sendingCount: 8192)
-        #expect(size == 256 << 10)
+        #expect(size == 128 << 10)
     }
 
     @Test func shortResponsesDoNotShrinkChunks() {

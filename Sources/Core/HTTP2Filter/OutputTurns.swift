@@ -4,7 +4,7 @@ internal import Primitives
 ///
 /// The core gives a whole chunk to the next stream, so a renewal or an event waits for one chunk of each large
 /// response. Smaller chunks shorten this wait, but the core visits all streams with output for each chunk. Chunks
-/// therefore shrink only as far as the client's speed requires, and the visits take only a part of a round. They would
+/// therefore shrink only as far as the client's speed requires. They also have a minimum for the visits, which would
 /// otherwise lower the measured speed, and so keep the chunks small.
 struct OutputTurns {
     /// Time in nanoseconds within which all waiting streams should have a turn.
@@ -13,8 +13,10 @@ struct OutputTurns {
     private static let minRoundByteCount = 1 << 20
     /// Minimum size in bytes of a chunk, as in grpc-go.
     private static let minChunkByteCount = HTTP2.defaultFrameByteCount
-    /// Maximum number of visits in the time of a round. A visit takes 65 to 140 ns.
+    /// Number of visits in the time of a round from which chunks grow. A visit takes 65 to 140 ns.
     private static let maxVisitCount = 250_000
+    /// Limit of this growth, in bytes for each visit. Larger chunks would delay the renewals of a fast client.
+    private static let maxByteCountPerVisit = 16
 
     /// The stream of the latest DATA frames, and their total length in bytes.
     private var turn = (stream: UInt32(0), byteCount: 0)
@@ -58,7 +60,8 @@ struct OutputTurns {
     /// Maximum size in bytes of the next chunk.
     var maxChunkByteCount: Int {
         guard waitingCount > 0 else { return .max }
-        let maxChunkCount = max(1, Self.maxVisitCount / max(waitingCount, sendingCount))
-        return max(roundByteCount / min(waitingCount, maxChunkCount), Self.minChunkByteCount)
+        let byteCountPerVisit = min(roundByteCount / Self.maxVisitCount, Self.maxByteCountPerVisit)
+        let visitCount = max(waitingCount, sendingCount)
+        return max(roundByteCount / waitingCount, Self.minChunkByteCount, visitCount * byteCountPerVisit)
     }
 }
