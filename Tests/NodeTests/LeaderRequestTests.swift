@@ -23,14 +23,19 @@ import Testing
         #expect(tokens.allSatisfy { (try? follower.reply(to: $0)?.get()) != nil })
     }
 
-    /// Returns whether a renewal is among the first two requests that are sent after the window has been full.
+    /// Returns whether a renewal is among the first four requests that are sent after the window has been full.
     private func nextRenewalOvertakes(at follower: TestMember) -> Bool {
         follower.node.leases.keepAlive(LeaseID(8), follower.token())
-        for request in exchange(&follower.requests, with: []).prefix(2) {
+        return renewalCount(of: 8, amongNext: 4, at: follower) == 1
+    }
+
+    /// Completes some attempts, and returns how many of their successors renew a lease.
+    private func renewalCount(of id: Int64, amongNext count: Int, at follower: TestMember) -> Int {
+        for request in exchange(&follower.requests, with: []).prefix(count) {
             follower.node.peerRequests.completed(request.number, .failure(.rejected(status: 404, text: "")))
         }
         follower.pump()
-        return follower.requests.contains { if case .renewLease(LeaseID(8)) = $0.kind { true } else { false } }
+        return follower.requests.count { if case .renewLease(LeaseID(id)) = $0.kind { true } else { false } }
     }
 
     @Test func clientsTakeTurns() throws {
@@ -40,6 +45,17 @@ import Testing
         _ = renew(count: 2000, at: follower)
         follower.node.nameClients { _ in "modest" }
         #expect(nextRenewalOvertakes(at: follower))
+    }
+
+    @Test func theOldestRequestsHaveEverySecondAttempt() throws {
+        let cluster = try TestCluster.ready()
+        defer { cluster.close() }
+        let follower = try cluster.followers()[0]
+        _ = renew(count: PeerRequest.maxForwardedCount, at: follower)
+        for _ in 0..<100 { follower.node.leases.keepAlive(LeaseID(8), follower.token()) }
+        follower.node.nameClients { "client \($0.rawValue)" }
+        _ = renew(count: 1000, at: follower)
+        #expect(renewalCount(of: 8, amongNext: 100, at: follower) >= 50)
     }
 
     @Test func aRenewalOvertakesTheOtherRequestsOfItsClient() throws {

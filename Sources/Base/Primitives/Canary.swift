@@ -164,6 +164,8 @@
     case detoursNeverEnd
     /// The renewals of all clients wait behind the many requests of one.
     case forwardingIgnoresTurns
+    /// A client with many leases has as few renewals as each of many other clients.
+    case forwardingIgnoresAge
 
     // MARK: Users
 

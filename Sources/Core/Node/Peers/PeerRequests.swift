@@ -120,8 +120,11 @@ package final class PeerRequests {
 ///   └── retries <──┘
 /// ```
 /// Each attempt needs a connection to the leader, so their number is limited (`PeerRequest.maxForwardedCount`). Only
-/// the loss probes of `ForwardingWindow` exceed the limit. Clients take turns, and so do the renewals and the other
-/// requests of a client.
+/// the loss probes of `ForwardingWindow` exceed the limit.
+///
+/// Every second attempt belongs to the oldest request, so that one client with many leases survives beside many
+/// clients. For the other attempts, clients take turns, so that they survive beside one client with many requests. The
+/// renewals of a client have their own turns.
 final class LeaderRequests: Component {
     /// The end of a forwarded request.
     enum Outcome {
@@ -162,6 +165,8 @@ final class LeaderRequests: Component {
     /// Requests that wait for a leader, or for the end of an attempt. Their numbers serve as tokens, because a
     /// completion can forward its client's token again.
     private var ready = FairQueue<UInt64>()
+    /// Whether the latest attempt was that of the oldest request.
+    private var wasOldest = false
     /// The clients' deadlines. They can arrive out of order, because a request may have waited elsewhere.
     private var deadlines = Heap<Timer>()
     /// The times of the next attempts, in order.
@@ -253,9 +258,16 @@ final class LeaderRequests: Component {
         }
     }
 
-    /// Begins an attempt of the request whose turn it is. Returns false if there is none.
+    /// Removes and returns the ready request that is next; nil if there is none.
+    private func takeReady() -> UInt64? {
+        guard let oldest = ready.oldest else { return nil }
+        wasOldest = !wasOldest && !Canary.forwardingIgnoresAge.isChosen
+        return wasOldest ? ready.remove(RequestToken(rawValue: oldest)) : ready.next()
+    }
+
+    /// Begins an attempt of the next ready request. Returns false if there is none.
     private func sendNext(to leader: ClusterMember) -> Bool {
-        guard let request = ready.next() else { return false }
+        guard let request = takeReady() else { return false }
         guard let kind = requests[request]?.kind else { unreachable("the client of a ready request waits") }
         let (number, member) = (peerRequests.nextNumber, leader.id)
         windows[member, default: ForwardingWindow()].add(

@@ -69,8 +69,8 @@ package struct CanaryHunt: Sendable {
     /// More renewals than a follower forwards at a time.
     private static let manyRenewals =
         "clients=1200,urls=1,patience-milliseconds=0,delay-milliseconds=10,faults.dropped-requests=30,faults.stall=20"
-    private static let greedyRenewals =
-        "clients=50,greedy-calls=9000,faults=1,patience-milliseconds=0,delay-milliseconds=200"
+    private static let distantLeader = "clients=50,faults=1,patience-milliseconds=0,delay-milliseconds=200"
+    private static let waitingLeases = "leases=100,\(slowFollowers),commit-bytes=200,value-bytes=2000"
     private static let shortPatience = "clients=50,faults=8,urls=2,outdated-urls=0,patience-milliseconds=1000"
     private static let outdatedURL = "clients=200,faults=8,urls=2,outdated-urls=1,patience-milliseconds=0"
     /// Leaders continue after a pause, and receive renewals before they learn of their successor.
@@ -117,8 +117,7 @@ package struct CanaryHunt: Sendable {
         case .progressOvertakesEvents, .eventsOvertakeProgress, .futureWatchSendsEarly: Self(.member, 10)
         case .watchersSkipInstalledChanges, .watchersRepeatInstalledChanges:
             Self(.cluster, 10, "\(manySnapshots),watches=5")
-        case .waitingRevocationsIgnored:
-            Self(.cluster, 60, "leases=100,\(slowFollowers),commit-bytes=200,value-bytes=2000")
+        case .waitingRevocationsIgnored: Self(.cluster, 60, waitingLeases)
         case .leaseRevokeByStaleLeader, .staleLeadersRevokeLeases, .renewalsOvertake: Self(.cluster, 20)
         case .leaseKeysOutdated: Self(.cluster, 60, "leases=8,\(slowFollowers)")
         case .expiredLeaseRenewed: Self(.cluster, 30, "leases=100,clients=10,sync-nanoseconds=30000000")
@@ -127,7 +126,8 @@ package struct CanaryHunt: Sendable {
         case .lostAttemptsStay, .slowAttemptsRepeated: Self(.forwarding, 8, manyRenewals)
         case .abandonedAttemptsStay: Self(.forwarding, 10, shortPatience)
         case .detoursNeverEnd, .rareErrorsBeginDetours, .rejectionOverridesTimeout: Self(.forwarding, 8, outdatedURL)
-        case .forwardingIgnoresTurns: Self(.forwarding, 4, greedyRenewals)
+        case .forwardingIgnoresTurns: Self(.forwarding, 4, "\(distantLeader),greedy-calls=9000,greedy-clients=1")
+        case .forwardingIgnoresAge: Self(.forwarding, 4, "\(distantLeader),greedy-calls=1600,greedy-clients=1600")
         case .locksShared, .cancellationUnlocks: Self(.cluster, 10, "locks=8")
         case .permissionsOutdated, .authRevisionIgnored: Self(.cluster, 10, "user-requests=1000")
         case .leaseKeysUnchecked: Self(.cluster, 30, sharedLeases)

@@ -8,10 +8,11 @@ package enum ForwardingRun: SeededRun {
         var faultCount = 4
         /// The relative frequency of each `URLFault`.
         var faultWeights = URLFault.allCases.map { _ in 1 }
-        /// Number of clients. Each renews its own lease.
+        /// Number of clients. Each renews its own lease, and all have the same certificate.
         var clientCount: Int
-        /// Number of renewals that one further client keeps in progress, each for its own lease.
+        /// Number of renewals that further clients keep in progress, each for its own lease.
         var greedyCallCount = 0
+        var greedyClientCount = 1
         /// Time after which a client cancels its call; 0 if it waits for the member's timeout.
         var patienceMilliseconds: Int
         /// Time of a packet between the members.
@@ -30,7 +31,8 @@ package enum ForwardingRun: SeededRun {
             outdatedURLCount = entropy.below(2)
             // A distant leader needs fewer calls for a long queue.
             if clientCount == 50, patienceMilliseconds == 0, entropy.below(2) == 0 {
-                (greedyCallCount, delayMilliseconds, faultCount) = (9000, 200, 2)
+                (delayMilliseconds, faultCount) = (200, 2)
+                (greedyCallCount, greedyClientCount) = [(9000, 1), (1600, 1600)][entropy.below(2)]
             }
         }
 
@@ -39,6 +41,7 @@ package enum ForwardingRun: SeededRun {
                 .init("faults", \.faultCount, smallest: 0), .init("clients", \.clientCount, smallest: 1),
                 .init("urls", \.urlCount, smallest: 1), .init("outdated-urls", \.outdatedURLCount, smallest: 0),
                 .init("greedy-calls", \.greedyCallCount, smallest: 0),
+                .init("greedy-clients", \.greedyClientCount, smallest: 1),
                 .init("patience-milliseconds", \.patienceMilliseconds),
                 .init("delay-milliseconds", \.delayMilliseconds),
             ]

@@ -13,7 +13,7 @@ internal import SimulatedPlatform
 ///
 /// Raft's streams are open and keep working. Times are in milliseconds. The rules:
 /// * Once the fault has ended, or its errors have revealed a working URL, each renewal succeeds soon.
-/// * This also holds beside a client with thousands of renewals.
+/// * This also holds beside a client with thousands of renewals, and beside many clients that never pause.
 /// * A request that is only slow is not repeated.
 /// * The number of connections is limited, and none outlasts its client for long.
 /// * As in etcd, rare errors divert no other requests, and silence does not let an outdated URL decide.
@@ -51,7 +51,7 @@ final class ForwardingSimulation {
     /// By twice the number of the request, plus one for a trial.
     private var exchanges: [UInt64: Exchange] = [:]
     private var detour = PeerDetour()
-    private var clients = RenewingClients(count: 0, greedyCount: 0, patience: 0, now: 0)
+    private var clients = RenewingClients()
     private var fault: (kind: URLFault, endTime: Int)?
     /// The time from which new renewals must succeed.
     private var servedTime = 0
@@ -113,9 +113,7 @@ final class ForwardingSimulation {
             if index % 100 == 99 { try advance(4 * settings.delayMilliseconds) }
         }
         try advance(1000)
-        clients = RenewingClients(
-            count: settings.clientCount, greedyCount: settings.greedyCallCount, patience: settings.patienceMilliseconds,
-            now: now)
+        clients = RenewingClients(settings, now: now)
         try advance(entropy.below(2000))
     }
 

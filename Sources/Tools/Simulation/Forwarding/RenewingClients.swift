@@ -5,27 +5,35 @@ internal import Primitives
 /// Clients that each renew one lease, and repeat a failed renewal at once. Times are in milliseconds.
 struct RenewingClients {
     private struct Client {
-        /// True if it is one of the calls of a client that renews without a pause, and that may have to wait.
-        let isGreedy: Bool
+        let sender: CallSender
         var call: (number: CallNumber, startTime: Int)?
         var nextTime: Int
         /// The start of the first unsuccessful call that the member should be able to serve.
         var waitingSince: Int?
+
+        /// True if it renews without a pause, and may therefore have to wait.
+        var isGreedy: Bool { sender != .administrator }
     }
 
     /// Time between a successful renewal and the next one.
     private static let interval = 2000
 
-    private var clients: [Client]
+    private var clients: [Client] = []
     private var indices: [CallNumber: Int] = [:]
-    private let patience: Int
+    /// Time after which a client cancels its call; 0 for never.
+    private var patience = 0
     private(set) var callCount = 0
 
-    /// - Parameter patience: Time after which a client cancels its call; 0 for never.
-    init(count: Int, greedyCount: Int, patience: Int, now: Int) {
-        clients = (0..<count).map { Client(isGreedy: false, nextTime: now + $0 * Self.interval / count) }
-        clients += repeatElement(Client(isGreedy: true, nextTime: now), count: greedyCount)
-        self.patience = patience
+    init() {}
+
+    init(_ settings: ForwardingRun.Settings, now: Int) {
+        let count = settings.clientCount
+        clients = (0..<count).map { Client(sender: .administrator, nextTime: now + $0 * Self.interval / count) }
+        clients += (0..<settings.greedyCallCount).map { index in
+            let name = "greedy \(index % max(1, settings.greedyClientCount))"
+            return Client(sender: .certificate(Bytes(text: name)), nextTime: now)
+        }
+        patience = settings.patienceMilliseconds
     }
 
     /// Returns whether the call that a lease's client had at a time is still waiting.
@@ -69,7 +77,6 @@ struct RenewingClients {
         var request = LeaseKeepAliveRequest()
         request.id = Int64(index + 1)
         (indices[number], clients[index].call) = (index, (number, now))
-        let sender = clients[index].isGreedy ? CallSender.certificate(Bytes(text: "greedy")) : .administrator
-        member.transport.start(.leaseKeepAlive, number, request.encoded(), as: sender)
+        member.transport.start(.leaseKeepAlive, number, request.encoded(), as: clients[index].sender)
     }
 }
