@@ -23,10 +23,10 @@ import Testing
         #expect(tokens.allSatisfy { (try? follower.reply(to: $0)?.get()) != nil })
     }
 
-    /// Returns whether a renewal is among the first four requests that are sent after the window has been full.
+    /// Returns whether a renewal is among the first 16 requests that are sent after the window has been full.
     private func nextRenewalOvertakes(at follower: TestMember) -> Bool {
         follower.node.leases.keepAlive(LeaseID(8), follower.token())
-        return renewalCount(of: 8, amongNext: 4, at: follower) == 1
+        return renewalCount(of: 8, amongNext: 16, at: follower) == 1
     }
 
     /// Completes some attempts, and returns how many of their successors renew a lease.
@@ -47,7 +47,7 @@ import Testing
         #expect(nextRenewalOvertakes(at: follower))
     }
 
-    @Test func theOldestRequestsHaveEverySecondAttempt() throws {
+    @Test func theOldestRequestsHaveMostAttempts() throws {
         let cluster = try TestCluster.ready()
         defer { cluster.close() }
         let follower = try cluster.followers()[0]
@@ -55,7 +55,7 @@ import Testing
         for _ in 0..<100 { follower.node.leases.keepAlive(LeaseID(8), follower.token()) }
         follower.node.nameClients { "client \($0.rawValue)" }
         _ = renew(count: 1000, at: follower)
-        #expect(renewalCount(of: 8, amongNext: 100, at: follower) >= 50)
+        #expect(renewalCount(of: 8, amongNext: 100, at: follower) >= 87)
     }
 
     @Test func aRenewalOvertakesTheOtherRequestsOfItsClient() throws {

@@ -122,9 +122,9 @@ package final class PeerRequests {
 /// Each attempt needs a connection to the leader, so their number is limited (`PeerRequest.maxForwardedCount`). Only
 /// the loss probes of `ForwardingWindow` exceed the limit.
 ///
-/// Every second attempt belongs to the oldest request, so that one client with many leases survives beside many
-/// clients. For the other attempts, clients take turns, so that they survive beside one client with many requests. The
-/// renewals of a client have their own turns.
+/// Most attempts belong to the oldest request, which gives each call an equal share, as in etcd. For the other
+/// attempts, clients take turns, so that their leases survive beside one client with very many calls. The renewals of a
+/// client have their own turns.
 final class LeaderRequests: Component {
     /// The end of a forwarded request.
     enum Outcome {
@@ -155,6 +155,8 @@ final class LeaderRequests: Component {
     private static let leaderConnectionCount = 3072
     /// Time between a failed attempt and the next one, in nanoseconds.
     private static let retryNanoseconds: UInt64 = 50_000_000
+    /// One of this many attempts is a client's turn. More turns would delay all others in a long queue.
+    private static let attemptCountPerTurn = 8
 
     private let state: NodeState
     private let peerRequests: PeerRequests
@@ -165,8 +167,7 @@ final class LeaderRequests: Component {
     /// Requests that wait for a leader, or for the end of an attempt. Their numbers serve as tokens, because a
     /// completion can forward its client's token again.
     private var ready = FairQueue<UInt64>()
-    /// Whether the latest attempt was that of the oldest request.
-    private var wasOldest = false
+    private var attemptCount = 0
     /// The clients' deadlines. They can arrive out of order, because a request may have waited elsewhere.
     private var deadlines = Heap<Timer>()
     /// The times of the next attempts, in order.
@@ -261,8 +262,9 @@ final class LeaderRequests: Component {
     /// Removes and returns the ready request that is next; nil if there is none.
     private func takeReady() -> UInt64? {
         guard let oldest = ready.oldest else { return nil }
-        wasOldest = !wasOldest && !Canary.forwardingIgnoresAge.isChosen
-        return wasOldest ? ready.remove(RequestToken(rawValue: oldest)) : ready.next()
+        attemptCount += 1
+        let isTurn = attemptCount.isMultiple(of: Self.attemptCountPerTurn) || Canary.forwardingIgnoresAge.isChosen
+        return isTurn ? ready.next() : ready.remove(RequestToken(rawValue: oldest))
     }
 
     /// Begins an attempt of the next ready request. Returns false if there is none.

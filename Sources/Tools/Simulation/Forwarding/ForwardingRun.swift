@@ -30,7 +30,7 @@ package enum ForwardingRun: SeededRun {
             urlCount = 1 + entropy.below(3)
             outdatedURLCount = entropy.below(2)
             // A distant leader needs fewer calls for a long queue.
-            if clientCount == 50, patienceMilliseconds == 0, entropy.below(2) == 0 {
+            if clientCount == 50, patienceMilliseconds == 0 {
                 (delayMilliseconds, faultCount) = (200, 2)
                 (greedyCallCount, greedyClientCount) = [(9000, 1), (1600, 1600)][entropy.below(2)]
             }
