@@ -10,7 +10,8 @@ import threading
 import pytest
 
 from support.cluster import Cluster
-from support.servers import MARTLETUTL, ROOT, run
+from support.ports import Certificates, free_endpoint
+from support.servers import MARTLETUTL, ROOT, Server, run
 
 
 def commands(old_id, new, endpoint):
@@ -69,6 +70,40 @@ def test_a_silent_endpoint_is_tried_only_once():
         silent.accept()[0].close()
         with pytest.raises(BlockingIOError):
             silent.accept()
+
+
+def replace_a_lost_member(cluster, advertised, endpoint, **variables):
+    """The first member refuses the addition, so the command tries the others. The second one advertises a URL."""
+    _, second, lost = cluster.members
+    lost_id = lost.status()["header"]["member_id"]
+    second.extra = ["--advertise-client-urls", advertised]
+    second.stop()
+    second.start()
+    lost.kill()
+    code, _, error = run(*commands(lost_id, cluster.member("martlet"), endpoint)[0], "--timeout", "3s", **variables)
+    assert code == 1 and "use --remove-first" in error, error
+
+
+def test_another_cluster_at_an_advertised_url_is_not_changed():
+    with Cluster(["martlet"] * 3) as cluster, Server() as other, other.client() as client:
+        replace_a_lost_member(cluster, f"http://{other.endpoint}", cluster.members[0].endpoint)
+        assert other.metric('grpc_server_started_total{grpc_method="MemberList"') > 0
+        assert len(client.call("Cluster/MemberList")["members"]) == 1
+
+
+def test_no_advertised_url_without_tls_replaces_an_endpoint_with_tls(tmp_path):
+    certificates = Certificates(str(tmp_path))
+    with Cluster(["martlet"] * 3) as cluster, socket.create_server(("127.0.0.1", 0)) as plain:
+        first, secure = cluster.members[0], free_endpoint()
+        first.extra = ["--listen-client-urls", f"http://{first.endpoint},https://{secure}", "--cert-file", certificates.certificate, "--key-file", certificates.key]
+        first.stop()
+        first.start()
+        # Without this variable, an endpoint without a scheme would use plain text.
+        replace_a_lost_member(cluster, f"http://127.0.0.1:{plain.getsockname()[1]}", secure, ETCDCTL_INSECURE_TRANSPORT="false",
+                              SSL_CERT_FILE=certificates.authority.certificate)
+        plain.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            plain.accept()
 
 
 def relay_without_response(listener, endpoint, text, breaks):

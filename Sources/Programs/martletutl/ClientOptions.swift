@@ -33,17 +33,42 @@ struct ClientOptions: ParsableArguments {
         }
     }
 
+    private var files: CertificateFiles {
+        var files = CertificateFiles()
+        files.authorities = cacert ?? variable("CACERT") ?? ""
+        files.certificate = cert ?? variable("CERT") ?? ""
+        files.key = key ?? variable("KEY") ?? ""
+        return files
+    }
+
+    private func usesTLS(_ url: String) -> Bool {
+        let isRequired = variable("INSECURE_TRANSPORT").flatMap(GoText.boolean) == false
+        return HTTPEndpoint.usesTLS(clientEndpoint: url, isConfigured: isRequired || files != CertificateFiles())
+    }
+
+    /// Returns the usable client URLs of a member. If an endpoint protects the password with TLS, so must they.
+    func advertisedURLs(of member: Member) -> [String] {
+        let needsTLS = urls.contains(where: usesTLS)
+        return member.clientURLs.map(\.text).filter { usesTLS($0) || !needsTLS }
+    }
+
     /// Calls the members in turn until one serves the request.
     ///
-    /// - Parameter timedOut: Receives each URL that has not responded in time.
+    /// - Parameters:
+    ///   - clusterID: The cluster to which URLs other than the endpoints must lead. A member can advertise `localhost`.
+    ///   - timedOut: Receives each URL that has not responded in time.
     func call<Response: EtcdMessage>(
-        _ path: String, _ request: some EtcdMessage, at urls: [String], timedOut: (String) -> Void = { _ in }
+        _ path: String, _ request: some EtcdMessage, at urls: [String], clusterID: UInt64? = nil,
+        timedOut: (String) -> Void = { _ in }
     ) throws -> Response {
         var failure = EtcdError(.invalidArgument, "there is no endpoint")
         // For etcdctl, a malformed endpoint is merely unreachable.
         let wellFormed = urls.filter { HTTPEndpoint(clientEndpoint: $0, isSecure: false) != nil }
         for url in wellFormed.isEmpty ? urls : wellFormed {
             do {
+                if !self.urls.contains(url), try self.clusterID(at: url) != clusterID {
+                    throw EtcdError(.unavailable, "\(url) leads to another cluster")
+                }
                 return try withClient(url) { try $0.call(path, request).get() }
             } catch let error as EtcdError where error.isTemporary {
                 if error.code == .deadlineExceeded { timedOut(url) }
@@ -52,6 +77,13 @@ struct ClientOptions: ParsableArguments {
             }
         }
         throw failure
+    }
+
+    private func clusterID(at url: String) throws -> UInt64 {
+        let response: MemberListResponse = try withClient(url) {
+            try $0.call("/etcdserverpb.Cluster/MemberList", MemberListRequest()).get()
+        }
+        return response.header?.clusterID ?? 0
     }
 
     /// The contexts of earlier calls. A file can be a pipe, which can be read only once.
@@ -66,11 +98,7 @@ struct ClientOptions: ParsableArguments {
     }
 
     private func withClient<Result>(_ url: String, _ body: (EtcdClient) throws -> Result) throws -> Result {
-        var files = CertificateFiles()
-        files.authorities = cacert ?? variable("CACERT") ?? ""
-        files.certificate = cert ?? variable("CERT") ?? ""
-        files.key = key ?? variable("KEY") ?? ""
-        let isSecure = HTTPEndpoint.usesTLS(clientEndpoint: url, isConfigured: files != CertificateFiles())
+        let isSecure = usesTLS(url)
         guard let endpoint = HTTPEndpoint(clientEndpoint: url, isSecure: isSecure) else {
             throw NetworkError.malformedAddress(url)
         }

@@ -70,6 +70,7 @@ private struct Replacement {
     let oldID: UInt64
     let peerURLs: [Bytes]
     var members: [Member] = []
+    var clusterID: UInt64?
     var hasPrintedSettings = false
     var hasTriedTransfer = false
     /// URLs that have not responded in time. Later calls try them last.
@@ -79,7 +80,8 @@ private struct Replacement {
     mutating func step() throws -> Bool {
         var list = MemberListRequest()
         list.linearizable = true
-        members = (try call("Cluster/MemberList", list) as MemberListResponse).members
+        let response: MemberListResponse = try call("Cluster/MemberList", list)
+        (members, clusterID) = (response.members, response.header?.clusterID)
         let old = members.first { $0.id == oldID }
         let new = members.first { $0.id != oldID && Set($0.peerURLs) == Set(peerURLs) }
         if let new, !new.name.isEmpty, new.name.text != command.name {
@@ -155,7 +157,8 @@ private struct Replacement {
             var transfer = MoveLeaderRequest()
             transfer.targetID = successor.id
             let _: MoveLeaderResponse? = try? command.client.call(
-                "/etcdserverpb.Maintenance/MoveLeader", transfer, at: old.clientURLs.map(\.text))
+                "/etcdserverpb.Maintenance/MoveLeader", transfer, at: command.client.advertisedURLs(of: old),
+                clusterID: clusterID)
         }
         var request = MemberRemoveRequest()
         request.id = oldID
@@ -166,11 +169,11 @@ private struct Replacement {
     /// Also tries the other members, because the only given endpoint may be that of the old one.
     private mutating func call<Response: EtcdMessage>(_ method: String, _ request: some EtcdMessage) throws -> Response
     {
-        let others = members.filter { $0.id != oldID && !$0.isLearner }.flatMap(\.clientURLs).map(\.text).filter {
-            $0.hasPrefix("http")
-        }
-        let urls = command.client.urls + others
+        let others = members.filter { $0.id != oldID && !$0.isLearner }.flatMap(command.client.advertisedURLs)
+        let urls = command.client.urls + others.filter { $0.hasPrefix("http") }
         let ordered = urls.filter { !silentURLs.contains($0) } + urls.filter(silentURLs.contains)
-        return try command.client.call("/etcdserverpb." + method, request, at: ordered) { silentURLs.insert($0) }
+        return try command.client.call("/etcdserverpb." + method, request, at: ordered, clusterID: clusterID) {
+            silentURLs.insert($0)
+        }
     }
 }
