@@ -15,7 +15,7 @@ from support.certificates import Authority, context
 from support.checks import check
 from support.cluster import Cluster, Location, Settings
 from support.http_client import HTTPClient
-from support.servers import MARTLETUTL, SERVER, Server, free_port, wait_until
+from support.servers import MARTLETUTL, SERVER, Server, free_port, run, wait_until
 
 
 def test_the_limit_of_open_files_is_raised():
@@ -101,6 +101,17 @@ def test_the_gateway_as_the_first_process():
         os.kill(int(pathlib.Path(f"/proc/{parent.pid}/task/{parent.pid}/children").read_text(encoding="ascii")), signal.SIGTERM)
         check("SIGTERM ends it", wait_until(lambda: parent.poll() is not None, 10))
         parent.kill()
+
+
+def test_a_mapped_address_is_dialed_where_sockets_default_to_ipv6_only():
+    prepare = 'ip link set lo up && echo 1 > /proc/sys/net/ipv6/bindv6only && exec "$@"'
+    with contextlib.closing(Server()) as server:
+        server.command[:0] = ["unshare", "--net", "sh", "-c", prepare, "sh"]
+        server.launch()
+        assert wait_until(lambda: "ready to serve client requests" in server.log_tail(100_000))
+        endpoint = server.endpoint.replace("127.0.0.1", "[::ffff:127.0.0.1]")
+        found = run("nsenter", f"--net=/proc/{server.process.pid}/ns/net", MARTLETUTL, "top", "--endpoints", endpoint)
+        check("the client connects", found[0] == 0, found)
 
 
 class NameServer:

@@ -51,7 +51,6 @@ package enum ListenAddress: Hashable, Sendable, CustomStringConvertible {
             SocketOptions.configureTCP(descriptor)
             SocketOptions.set(descriptor, SOL_SOCKET, SO_REUSEADDR, 1)
             if sharesPort { SocketOptions.set(descriptor, SOL_SOCKET, SO_REUSEPORT, 1) }
-            if name.family == AF_INET6 { SocketOptions.set(descriptor, Int32(IPPROTO_IPV6), IPV6_V6ONLY, 0) }
         case .unixSocket(let path):
             // Removes only sockets, because the path of another file is probably a mistake.
             var status = stat()

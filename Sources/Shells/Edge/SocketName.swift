@@ -78,10 +78,12 @@ struct SocketName {
         }
     }
 
-    /// Creates a non-blocking socket of the address's family.
+    /// Creates a non-blocking socket of the address's family. An IPv6 socket also serves IPv4, whatever the
+    /// system's default is.
     func openSocket() throws(NetworkError) -> Int32 {
         let descriptor = socket(family, SocketOptions.type, 0)
         guard descriptor >= 0 else { throw NetworkError(call: "socket") }
+        if family == AF_INET6 { SocketOptions.set(descriptor, Int32(IPPROTO_IPV6), IPV6_V6ONLY, 0) }
         return descriptor
     }
 }
