@@ -72,6 +72,13 @@ def test_a_silent_endpoint_is_tried_only_once():
             silent.accept()
 
 
+def enable_authentication(server, password):
+    with server.client() as client:
+        client.call("Auth/UserAdd", name=b"root", password=password)
+        client.call("Auth/UserGrantRole", user=b"root", role=b"root")
+        client.call("Auth/AuthEnable")
+
+
 def replace_a_lost_member(cluster, advertised, endpoint, **variables):
     """The first member refuses the addition, so the command tries the others. The second one advertises a URL."""
     _, second, lost = cluster.members
@@ -79,6 +86,8 @@ def replace_a_lost_member(cluster, advertised, endpoint, **variables):
     second.extra = ["--advertise-client-urls", advertised]
     second.stop()
     second.start()
+    if "ETCDCTL_USER" in variables:
+        enable_authentication(second, variables["ETCDCTL_USER"].split(":")[1].encode())
     lost.kill()
     code, _, error = run(*commands(lost_id, cluster.member("martlet"), endpoint)[0], "--timeout", "3s", **variables)
     assert code == 1 and "use --remove-first" in error, error
@@ -89,6 +98,19 @@ def test_another_cluster_at_an_advertised_url_is_not_changed():
         replace_a_lost_member(cluster, f"http://{other.endpoint}", cluster.members[0].endpoint)
         assert other.metric('grpc_server_started_total{grpc_method="MemberList"') > 0
         assert len(client.call("Cluster/MemberList")["members"]) == 1
+
+
+def test_advertised_urls_receive_a_token_instead_of_the_password():
+    def count(server, method):
+        return server.metric(f'grpc_server_started_total{{grpc_method="{method}"')
+
+    with Cluster(["martlet"] * 3) as cluster, Server() as other:
+        first = cluster.members[0]
+        enable_authentication(other, b"another")
+        replace_a_lost_member(cluster, f"http://{other.endpoint}", first.endpoint, ETCDCTL_USER="root:secret")
+        assert count(other, "MemberList") > 0 and not count(other, "Authenticate")
+        # Each attempt logs in for the list and the addition, and repeats the latter at the member's advertised URL.
+        assert count(first, "MemberAdd") == count(first, "Authenticate") > 0
 
 
 def test_no_advertised_url_without_tls_replaces_an_endpoint_with_tls(tmp_path):

@@ -46,7 +46,7 @@ struct ClientOptions: ParsableArguments {
         return HTTPEndpoint.usesTLS(clientEndpoint: url, isConfigured: isRequired || files != CertificateFiles())
     }
 
-    /// Returns the usable client URLs of a member. If an endpoint protects the password with TLS, so must they.
+    /// Returns the usable client URLs of a member. If an endpoint protects the token with TLS, so must they.
     func advertisedURLs(of member: Member) -> [String] {
         let needsTLS = urls.contains(where: usesTLS)
         return member.clientURLs.map(\.text).filter { usesTLS($0) || !needsTLS }
@@ -67,7 +67,7 @@ struct ClientOptions: ParsableArguments {
         for url in wellFormed.isEmpty ? urls : wellFormed {
             do {
                 if !self.urls.contains(url), try self.clusterID(at: url) != clusterID {
-                    throw EtcdError(.unavailable, "\(url) leads to another cluster")
+                    throw EtcdError(.unavailable, "\(url) does not lead to this cluster")
                 }
                 return try withClient(url) { try $0.call(path, request).get() }
             } catch let error as EtcdError where error.isTemporary {
@@ -79,12 +79,20 @@ struct ClientOptions: ParsableArguments {
         throw failure
     }
 
+    /// Returns the cluster of the server at a URL; 0 if it refuses the request, for example because of the token.
     private func clusterID(at url: String) throws -> UInt64 {
-        let response: MemberListResponse = try withClient(url) {
-            try $0.call("/etcdserverpb.Cluster/MemberList", MemberListRequest()).get()
+        do {
+            let response: MemberListResponse = try withClient(url) {
+                try $0.call("/etcdserverpb.Cluster/MemberList", MemberListRequest()).get()
+            }
+            return response.header?.clusterID ?? 0
+        } catch let error as EtcdError where !error.isTemporary {
+            return 0
         }
-        return response.header?.clusterID ?? 0
     }
+
+    /// The token of the latest login. Only the endpoints receive the password.
+    private static let credentials = Mutex<[GRPCMetadataEntry]>([])
 
     /// The contexts of earlier calls. A file can be a pipe, which can be read only once.
     private static let contexts = Mutex<[CertificateFiles: TLSContext]>([:])
@@ -103,19 +111,18 @@ struct ClientOptions: ParsableArguments {
             throw NetworkError.malformedAddress(url)
         }
         let tls = isSecure ? try Self.context(for: files) : nil
-        var credentials: [GRPCMetadataEntry] = []
         if let parts = (user ?? variable("USER"))?.split(separator: ":", maxSplits: 1).map(String.init),
-            let name = parts.first
+            let name = parts.first, urls.contains(url)
         {
             // The login uses a separate connection, because a proxy can close a connection after any request.
             let client = try EtcdClient(connectingTo: endpoint, tls: tls)
             defer { client.close() }
             try client.authenticate(user: name, password: parts.dropFirst().first ?? variable("PASSWORD") ?? "")
-            credentials = client.channel.metadata
+            Self.credentials.withLock { $0 = client.channel.metadata }
         }
         let client = try EtcdClient(connectingTo: endpoint, tls: tls)
         defer { client.close() }
-        client.channel.metadata = credentials
+        client.channel.metadata = Self.credentials.withLock { $0 }
         return try body(client)
     }
 }
