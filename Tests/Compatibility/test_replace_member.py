@@ -12,6 +12,7 @@ import pytest
 from support.cluster import Cluster
 from support.ports import Certificates, free_endpoint
 from support.servers import MARTLETUTL, ROOT, Server, run
+from support.under_attack import enable_authentication
 
 
 def commands(old_id, new, endpoint):
@@ -72,13 +73,6 @@ def test_a_silent_endpoint_is_tried_only_once():
             silent.accept()
 
 
-def enable_authentication(server, password):
-    with server.client() as client:
-        client.call("Auth/UserAdd", name=b"root", password=password)
-        client.call("Auth/UserGrantRole", user=b"root", role=b"root")
-        client.call("Auth/AuthEnable")
-
-
 def replace_a_lost_member(cluster, advertised, endpoint, **variables):
     """The first member refuses the addition, so the command tries the others. The second one advertises a URL."""
     _, second, lost = cluster.members
@@ -87,7 +81,8 @@ def replace_a_lost_member(cluster, advertised, endpoint, **variables):
     second.stop()
     second.start()
     if "ETCDCTL_USER" in variables:
-        enable_authentication(second, variables["ETCDCTL_USER"].split(":")[1].encode())
+        with second.client() as client:
+            enable_authentication(client)
     lost.kill()
     code, _, error = run(*commands(lost_id, cluster.member("martlet"), endpoint)[0], "--timeout", "3s", **variables)
     assert code == 1 and "use --remove-first" in error, error
@@ -104,13 +99,26 @@ def test_advertised_urls_receive_a_token_instead_of_the_password():
     def count(server, method):
         return server.metric(f'grpc_server_started_total{{grpc_method="{method}"')
 
-    with Cluster(["martlet"] * 3) as cluster, Server() as other:
+    with Cluster(["martlet"] * 3) as cluster, Server() as other, other.client() as client:
         first = cluster.members[0]
-        enable_authentication(other, b"another")
-        replace_a_lost_member(cluster, f"http://{other.endpoint}", first.endpoint, ETCDCTL_USER="root:secret")
-        assert count(other, "MemberList") > 0 and not count(other, "Authenticate")
+        enable_authentication(client)
+        login_count = count(other, "Authenticate")
+        replace_a_lost_member(cluster, f"http://{other.endpoint}", first.endpoint, ETCDCTL_USER="root:root")
+        assert count(other, "MemberList") > 0 and count(other, "Authenticate") == login_count
         # Each attempt logs in for the list and the addition, and repeats the latter at the member's advertised URL.
         assert count(first, "MemberAdd") == count(first, "Authenticate") > 0
+
+
+def test_the_token_completes_the_replacement_of_the_only_endpoint():
+    with Cluster(["martlet"] * 3) as cluster:
+        old, new = cluster.leader(), cluster.member("martlet")
+        command = [*commands(old.status()["header"]["member_id"], new, old.endpoint)[0], "--user", "root:root"]
+        with old.client() as client:
+            enable_authentication(client)
+        new.initial, new.state = re.search('ETCD_INITIAL_CLUSTER="(.*)"', run_until(command, "has not started"))[1], "existing"
+        new.launch()
+        code, _, error = run(*command, "--timeout", "60s", seconds=90)
+        assert code == 0 and "replaced the member" in error, error
 
 
 def test_no_advertised_url_without_tls_replaces_an_endpoint_with_tls(tmp_path):
