@@ -4,7 +4,7 @@ import os
 import selectors
 import socket
 import threading
-from typing import Iterator
+from typing import Callable, Iterator
 
 from support.capacity import FEW_DESCRIPTORS, OPENINGS, WITH_FEW_DESCRIPTORS, idle_connections, raise_descriptor_limit
 from support.checks import check
@@ -15,11 +15,12 @@ from support.proxy import Proxied
 from support.servers import wait_until
 
 
-def renew(leader: Member, client: HTTP2Client, stream_count: int, count: int) -> None:
-    """Renews a lease `count` times on each stream. The follower receives all streams before the first response of the leader."""
+def renew(leader: Member, client: HTTP2Client, stream_count: int, count: int, meanwhile: Callable[[], None] = lambda: None) -> None:
+    """Renews a lease `count` times on each stream. The leader is paused until all streams are sent, and `meanwhile` has returned."""
     block, body = headers(client.grpc_fields("Lease/LeaseKeepAlive")), message(b"\x08\x01") * count
     leader.pause()
     streams = [client.open(block, body, ends=True) for _ in range(stream_count)]
+    meanwhile()
     leader.resume()
     check(f"all renewals through {leader.name} have a response", all(len(client.finish(stream).messages("Lease/LeaseKeepAlive")) == count for stream in streams))
 
@@ -87,6 +88,13 @@ def descriptor_count(member: Member) -> int:
     return len(os.listdir(f"/proc/{member.process.pid}/fd"))
 
 
+def connection_count(member: Member) -> int:
+    """Returns the number of established connections to a peer port, including those in its backlog."""
+    port = int(member.peer_url.rsplit(":", 1)[1])
+    with open("/proc/net/tcp", encoding="ascii") as table:
+        return sum(row[2].endswith(f":{port:04X}") and row[3] == "01" for row in map(str.split, table))
+
+
 def test_a_follower_forwards_overlapping_renewals_on_few_connections() -> None:
     """Handshakes would delay the renewals. Idle connections stay open. etcd has one per stream."""
     with Cluster(["martlet"] * 2) as cluster, HTTP2Client(cluster.members[1].endpoint) as client:
@@ -144,10 +152,10 @@ def test_incoming_connections_leave_descriptors_for_forwarded_renewals() -> None
             renew(leader, client, 1, 1)
             with idle_connections(follower, follower.endpoint, FEW_DESCRIPTORS, OPENINGS["gRPC"]), \
                     idle_connections(follower, follower.peer_url.split("//")[1], 60, OPENINGS["HTTP"]):
-                before = descriptor_count(leader)
-                renew(leader, client, 100, 2)
-                count = descriptor_count(leader) - before
-        check("the follower opens further connections to the leader", count >= 15, count)
+                before = connection_count(leader)
+                # After their responses, the follower closes idle connections for each dial that has found no descriptor.
+                renew(leader, client, 100, 2, lambda: check(
+                    "the follower opens further connections to the leader", wait_until(lambda: connection_count(leader) >= before + 15, 2), connection_count(leader) - before))
 
 
 def test_forwarded_renewals_leave_descriptors_for_files() -> None:
