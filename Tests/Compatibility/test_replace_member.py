@@ -75,11 +75,12 @@ def test_a_silent_endpoint_is_tried_only_once():
 
 def replace_a_lost_member(cluster, advertised, endpoint, **variables):
     """The first member refuses the addition, so the command tries the others. The second one advertises a URL."""
-    _, second, lost = cluster.members
+    first, second, lost = cluster.members
     lost_id = lost.status()["header"]["member_id"]
     second.extra = ["--advertise-client-urls", advertised]
     second.stop()
     second.start()
+    cluster.move_leader(first)  # an election could fail a call, or outlast the command
     if "ETCDCTL_USER" in variables:
         with second.client() as client:
             enable_authentication(client)
