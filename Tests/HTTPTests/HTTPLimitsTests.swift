@@ -122,6 +122,37 @@ import Testing
         #expect((3...100).count { server.admit(from: $0) } == 4, "many networks do not exceed the limit")
     }
 
+    /// The server handles two requests in the time in which its acceptor could accept sixteen. It lacks either slots or
+    /// descriptors for the whole burst.
+    @Test(arguments: [(64, Int.max), (100, 133)])
+    func aSlowServerOfProbesLosesNoConnectionOfABurst(slotCount: Int, descriptorCount: Int) throws {
+        let budget = try DescriptorBudget(.probes, limit: 1 << 17)
+        let acceptor = try Acceptor(name: "probes", settings: .init(), budget: budget)
+        var settings = HTTPServerSettings().limited(by: budget)
+        (settings.maxConnectionCount, settings.maxOwnedCount) = (slotCount, descriptorCount)
+        let (server, count) = (HTTPServer(settings: settings, on: acceptor.poller), Mutexed(0))
+        defer {
+            server.close()
+            acceptor.close()
+        }
+        let sink = server.sink(
+            HTTPPort { _, _ in
+                usleep(1000)
+                count.update { $0 += 1 }
+                return .respond(.notFound)
+            })
+        let port = try acceptor.listen(on: ListenAddress(host: "127.0.0.1", port: 0), serving: .init(http: sink))
+        let endpoint = try #require(HTTPEndpoint(Array("http://127.0.0.1:\(port)".utf8)))
+        let clients = try (1...200).map { number in
+            var settings = Dialer.Settings(tls: nil)
+            settings.localHost = "127.0.3.\(number)"
+            return try Dialer.connect(to: endpoint, settings)
+        }
+        for client in clients { client.write(Array(get.utf8)) }
+        acceptor.start()
+        #expect(wait { count.value == clients.count }, "\(count.value) requests")
+    }
+
     @Test func aRequestAfterAMalformedOneIsIgnored() throws {
         try withServer { server in
             let client = server.client()

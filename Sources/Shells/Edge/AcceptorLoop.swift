@@ -101,7 +101,8 @@ final class AcceptorLoop {
 
     private func accept(_ listener: Acceptor.Listener) {
         backlogs.remove(listener.descriptor)
-        for _ in 0..<budget.batchCount where !isStopped {
+        let count = listener.services.http?.isCongested == true ? 0 : budget.batchCount
+        for _ in 0..<count where !isStopped {
             let descriptor = martlet_accept(listener.descriptor)
             if descriptor >= 0 {
                 admit(descriptor, listener.services)

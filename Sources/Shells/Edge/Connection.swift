@@ -263,4 +263,12 @@ package enum ConnectionProtocol: Hashable, Sendable {
 package protocol ConnectionSink: Sendable {
     /// Takes ownership of a connection that has no poller. Called on any thread.
     func take(_ connection: Connection, speaking: ConnectionProtocol)
+
+    /// Whether new connections must stay in the system's backlog. The acceptor then polls without a pause, so only a
+    /// server on its thread may be congested.
+    var isCongested: Bool { get }
+}
+
+extension ConnectionSink {
+    package var isCongested: Bool { false }
 }

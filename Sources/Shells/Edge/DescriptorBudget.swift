@@ -49,8 +49,11 @@ package final class DescriptorBudget: Sendable {
     private let maxReservedCount: Int
     let maxCount: Int
     /// The number of connections that a listener accepts per poll. The server of probes has the acceptor's thread, and
-    /// can take so many in the same poll. Further ones would fill its queue, and are safer in the system's backlog.
+    /// can usually take so many in the same poll.
     let batchCount: Int
+    /// The number of connections that can still reach the server of probes after it has become congested
+    /// (`ConnectionSink.isCongested`); 0 for other kinds.
+    package let lateCount: Int
     /// The number of all connections, of those in the reserve, and of those of each network with any.
     private let counts = Mutex((all: 0, reserved: 0, networks: [UInt64: Int]()))
 
@@ -67,6 +70,7 @@ package final class DescriptorBudget: Sendable {
             case .peers: (Int(reserve / 3), Int(limit / 2))
             }
         batchCount = kind == .probes ? min(16, max(1, maxCount / 32)) : 64
+        lateCount = kind == .probes ? 2 * batchCount : 0
     }
 
     /// The number of connections that a server should keep, so that a new one still finds a descriptor and can replace

@@ -19,6 +19,9 @@ package struct HTTPServerSettings: Sendable {
     package var maxConnectionCount = 4096
     /// Maximum number of open connections together with the new ones that wait for the server's thread.
     package var maxOwnedCount = Int.max
+    /// Number of places for waiting connections that only networks without one may take. With 0, the server is
+    /// never congested (`ConnectionSink.isCongested`), and closes the connections that it cannot queue.
+    package var spareArrivalCount = 0
     /// Maximum number of concurrent streams of a connection with HTTP/2, unless `HTTP2Filter` limits them. The default
     /// is Go's.
     package var maxStreamCount: UInt32 = 250
@@ -45,6 +48,7 @@ package struct HTTPServerSettings: Sendable {
         var settings = self
         settings.maxConnectionCount = min(maxConnectionCount, budget.maxKeptCount)
         settings.maxOwnedCount = budget.maxOwnedCount
+        settings.spareArrivalCount = budget.lateCount
         return settings
     }
 }
@@ -84,6 +88,8 @@ package final class HTTPServer: Sendable {
         let port: HTTPPort
         let servesHTTP2: Bool
 
+        var isCongested: Bool { server.isCongested }
+
         func take(_ connection: Connection, speaking: ConnectionProtocol) {
             let network = connection.origin.network
             guard speaking == .http1 || servesHTTP2, server.admit(from: network) else { return connection.close() }
@@ -109,8 +115,20 @@ package final class HTTPServer: Sendable {
     /// or the connection that it evicts, whose release waits behind other arrivals. With enough descriptors, one
     /// network can fill all slots.
     func admit(from network: UInt64) -> Bool {
-        let maxCount = min(2 * settings.maxConnectionCount, settings.maxOwnedCount - table.connectionCount)
-        return arrivals.withLock { $0.add(network, maxTotal: maxCount) }
+        let maxCount = maxArrivalCount
+        return arrivals.withLock { $0.add(network, maxTotal: maxCount, spareCount: settings.spareArrivalCount) }
+    }
+
+    private var maxArrivalCount: Int {
+        min(2 * settings.maxConnectionCount, settings.maxOwnedCount - table.connectionCount)
+    }
+
+    /// Whether small networks could soon find no place, or no slot: a response waits behind the first requests of all
+    /// other networks, and keeps its slot meanwhile.
+    private var isCongested: Bool {
+        let (count, networkCount) = arrivals.withLock { ($0.total, $0.networkCount) }
+        guard settings.spareArrivalCount > 0, count > 0 else { return false }
+        return maxArrivalCount - count < settings.spareArrivalCount || networkCount > settings.maxConnectionCount / 4
     }
 
     /// Adds the handlers to a connection that is not active yet, on its own event loop.
