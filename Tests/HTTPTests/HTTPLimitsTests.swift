@@ -124,7 +124,7 @@ import Testing
 
     /// The server handles two requests in the time in which its acceptor could accept sixteen. It lacks either slots or
     /// descriptors for the whole burst.
-    @Test(arguments: [(64, Int.max), (100, 133)])
+    @Test(arguments: [(128, Int.max), (100, 133)])
     func aSlowServerOfProbesLosesNoConnectionOfABurst(slotCount: Int, descriptorCount: Int) throws {
         let budget = try DescriptorBudget(.probes, limit: 1 << 17)
         let acceptor = try Acceptor(name: "probes", settings: .init(), budget: budget)
@@ -151,6 +151,17 @@ import Testing
         for client in clients { client.write(Array(get.utf8)) }
         acceptor.start()
         #expect(wait { count.value == clients.count }, "\(count.value) requests")
+    }
+
+    /// Their connections can wait long behind costly requests, and each probe would wait behind them in the backlog.
+    @Test(arguments: [(1024, 60), (16384, 700), (1 << 20, 700)] as [(Int32, UInt64)])
+    func aFloodThatLeavesRoomDoesNotCongestTheServerOfProbes(limit: Int32, networkCount: UInt64) throws {
+        var settings = HTTPServerSettings()
+        settings.maxConnectionCount = 1024
+        settings = settings.limited(by: try DescriptorBudget(.probes, limit: limit))
+        let server = HTTPServer(settings: settings, on: try Poller())
+        for number in 0..<10 * networkCount { _ = server.admit(from: number % networkCount) }
+        #expect(!server.isCongested && server.admit(from: .max))
     }
 
     @Test func aRequestAfterAMalformedOneIsIgnored() throws {

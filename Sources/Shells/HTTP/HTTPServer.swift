@@ -124,11 +124,12 @@ package final class HTTPServer: Sendable {
     }
 
     /// Whether small networks could soon find no place, or no slot: a response waits behind the first requests of all
-    /// other networks, and keeps its slot meanwhile.
-    private var isCongested: Bool {
+    /// other networks, and keeps its slot meanwhile. An earlier congestion would let a smaller flood delay all probes.
+    var isCongested: Bool {
         let (count, networkCount) = arrivals.withLock { ($0.total, $0.networkCount) }
         guard settings.spareArrivalCount > 0, count > 0 else { return false }
-        return maxArrivalCount - count < settings.spareArrivalCount || networkCount > settings.maxConnectionCount / 4
+        return maxArrivalCount - count < settings.spareArrivalCount
+            || networkCount > settings.maxConnectionCount / 4 * 3
     }
 
     /// Adds the handlers to a connection that is not active yet, on its own event loop.
