@@ -59,6 +59,13 @@ import Testing
         for port in ports { try port.accept(port.connect(host: "localhost")) }
     }
 
+    /// The C library permits the name of an interface only for link-local addresses.
+    @Test(arguments: ["fd00::1%lo", "fd00::1%unknown", "::ffff:127.0.0.1%lo"])
+    func otherZonesAreIgnored(host: String) throws {
+        let plain = try SocketName(host: String(host.prefix { $0 != "%" }), port: 1)
+        #expect(try SocketName(host: host, port: 1).address == plain.address)
+    }
+
     @Test func theSourceAddressCanBeChosen() throws {
         let port = try TestPort()
         let url = "http://127.0.0.1:\(port.port)"

@@ -26,6 +26,12 @@ import Testing
         }
     }
 
+    @Test func onlyLinkLocalAddressesNeedTheirZones() {
+        let addresses = ["fe80::1%lo", "FEBF::1%2", "fec0::1%lo", "::1%lo", "254.128.0.1", "a%b"]
+        let expected = ["fe80::1%lo", "FEBF::1%2", "fec0::1", "::1", "254.128.0.1", "a%b"]
+        #expect(addresses.map(HostAddress.withoutUnusedZone) == expected)
+    }
+
     @Test func spellings() {
         let addresses = ["2001:0DB8:0:0::5", "::ffff:127.0.0.1", "FE80::1%lo", "localhost"].map(HostAddress.canonical)
         #expect(addresses == ["2001:db8::5", "127.0.0.1", "fe80::1%lo", nil])

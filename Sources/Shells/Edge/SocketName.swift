@@ -1,4 +1,5 @@
 internal import Glibc
+internal import Platform
 internal import Primitives
 
 /// The address of a socket in the system's format.
@@ -15,7 +16,8 @@ struct SocketName {
         unsafe hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         unsafe hints.ai_flags = AI_NUMERICHOST
         var list: UnsafeMutablePointer<addrinfo>?
-        guard unsafe getaddrinfo(host, String(port), &hints, &list) == 0, let first = unsafe list else {
+        let address = HostAddress.withoutUnusedZone(host)
+        guard unsafe getaddrinfo(address, String(port), &hints, &list) == 0, let first = unsafe list else {
             throw .malformedAddress(host)
         }
         defer { unsafe freeaddrinfo(first) }

@@ -30,6 +30,14 @@ package enum HostAddress {
         bytes(address).flatMap(text).map { $0 + address.drop { $0 != "%" } }
     }
 
+    /// Removes the zone of an address that is not link-local. Linux ignores it, but the C library can reject it.
+    package static func withoutUnusedZone(_ address: String) -> String {
+        guard let bytes = bytes(address), bytes.count == 4 || bytes[0] != 0xFE || bytes[1] & 0xC0 != 0x80 else {
+            return address
+        }
+        return String(address.prefix { $0 != "%" })
+    }
+
     /// Returns the text of an address with 4 or 16 bytes. An IPv4-mapped address has that of its IPv4 address.
     static func text(of address: Bytes) -> String? {
         let bytes = unmapped(address)
@@ -97,7 +105,8 @@ package enum HostAddress {
         var hints = unsafe addrinfo()
         unsafe hints.ai_flags = AI_NUMERICHOST
         var list: UnsafeMutablePointer<addrinfo>?
-        guard unsafe getaddrinfo(address, String(port), &hints, &list) == 0, let entry = unsafe list?.pointee else {
+        let host = withoutUnusedZone(address)
+        guard unsafe getaddrinfo(host, String(port), &hints, &list) == 0, let entry = unsafe list?.pointee else {
             throw .system("invalid address")
         }
         defer { unsafe freeaddrinfo(list) }
