@@ -10,8 +10,8 @@ import threading
 import pytest
 
 from support.cluster import Cluster
-from support.ports import Certificates, free_endpoint
-from support.servers import MARTLETUTL, ROOT, Server, run
+from support.ports import Certificates, free_endpoint, set_flag
+from support.servers import MARTLETUTL, ROOT, Server, run, wait_until
 from support.under_attack import enable_authentication
 
 
@@ -94,6 +94,23 @@ def test_another_cluster_at_an_advertised_url_is_not_changed():
         replace_a_lost_member(cluster, f"http://{other.endpoint}", cluster.members[0].endpoint)
         assert other.metric('grpc_server_started_total{grpc_method="MemberList"') > 0
         assert len(client.call("Cluster/MemberList")["members"]) == 1
+
+
+def test_another_cluster_at_the_endpoint_of_the_removed_member_is_not_changed():
+    """The machine is reinstalled, and its service starts without the printed settings."""
+    with Cluster(["martlet"] * 3) as cluster, contextlib.closing(Server()) as other:
+        old, new = cluster.leader(), cluster.member("martlet")
+        command = [*commands(old.status()["header"]["member_id"], new, old.endpoint)[1], "--timeout", "60s"]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process, contextlib.ExitStack() as stack:
+            stack.callback(process.kill)
+            new.initial, new.state = next(filter(None, (re.match('ETCD_INITIAL_CLUSTER="(.*)"', line) for line in process.stdout)))[1], "existing"
+            old.kill()
+            set_flag(other, "--listen-client-urls", f"http://{other.endpoint},http://{old.endpoint}")
+            other.start()
+            assert wait_until(lambda: other.metric('grpc_server_started_total{grpc_method="MemberList"') >= 2)
+            assert other.metric('grpc_server_started_total{grpc_method="MemberAdd"') == 0
+            new.launch()
+            assert process.wait(90) == 0
 
 
 def test_advertised_urls_receive_a_token_instead_of_the_password():

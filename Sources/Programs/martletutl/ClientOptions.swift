@@ -55,7 +55,8 @@ struct ClientOptions: ParsableArguments {
     /// Calls the members in turn until one serves the request.
     ///
     /// - Parameters:
-    ///   - clusterID: The cluster to which URLs other than the endpoints must lead. A member can advertise `localhost`.
+    ///   - clusterID: The cluster to which the URLs must lead. A member can advertise `localhost`, and another server
+    ///     can take the address of a removed one.
     ///   - timedOut: Receives each URL that has not responded in time.
     func call<Response: EtcdMessage>(
         _ path: String, _ request: some EtcdMessage, at urls: [String], clusterID: UInt64? = nil,
@@ -66,10 +67,12 @@ struct ClientOptions: ParsableArguments {
         let wellFormed = urls.filter { HTTPEndpoint(clientEndpoint: $0, isSecure: false) != nil }
         for url in wellFormed.isEmpty ? urls : wellFormed {
             do {
-                if !self.urls.contains(url), try self.clusterID(at: url) != clusterID {
+                let token = self.urls.contains(url) ? try logIn(at: url) : Self.token.withLock { $0 }
+                if let clusterID, try self.clusterID(at: url, token: token) != clusterID {
                     throw EtcdError(.unavailable, "\(url) does not lead to this cluster")
                 }
-                return try withClient(url) { try $0.call(path, request).get() }
+                Self.token.withLock { $0 = token }
+                return try withClient(url, token: token) { try $0.call(path, request).get() }
             } catch let error as EtcdError where error.isTemporary {
                 if error.code == .deadlineExceeded { timedOut(url) }
                 // A member's own reason says more than a failed connection to another.
@@ -80,9 +83,9 @@ struct ClientOptions: ParsableArguments {
     }
 
     /// Returns the cluster of the server at a URL; 0 if it refuses the request, for example because of the token.
-    private func clusterID(at url: String) throws -> UInt64 {
+    private func clusterID(at url: String, token: [GRPCMetadataEntry]) throws -> UInt64 {
         do {
-            let response: MemberListResponse = try withClient(url) {
+            let response: MemberListResponse = try withClient(url, token: token) {
                 try $0.call("/etcdserverpb.Cluster/MemberList", MemberListRequest()).get()
             }
             return response.header?.clusterID ?? 0
@@ -91,8 +94,18 @@ struct ClientOptions: ParsableArguments {
         }
     }
 
-    /// The token of the latest login. Only the endpoints receive the password.
-    private static let credentials = Mutex<[GRPCMetadataEntry]>([])
+    /// Returns the metadata with the user's token; empty if none is needed.
+    private func logIn(at url: String) throws -> [GRPCMetadataEntry] {
+        let parts = (user ?? variable("USER"))?.split(separator: ":", maxSplits: 1).map(String.init) ?? []
+        guard let name = parts.first else { return [] }
+        return try withClient(url, token: []) { client in
+            try client.authenticate(user: name, password: parts.dropFirst().first ?? variable("PASSWORD") ?? "")
+            return client.channel.metadata
+        }
+    }
+
+    /// The token of the latest login at the cluster. Only the endpoints receive the password.
+    private static let token = Mutex<[GRPCMetadataEntry]>([])
 
     /// The contexts of earlier calls. A file can be a pipe, which can be read only once.
     private static let contexts = Mutex<[CertificateFiles: TLSContext]>([:])
@@ -105,24 +118,18 @@ struct ClientOptions: ParsableArguments {
         }
     }
 
-    private func withClient<Result>(_ url: String, _ body: (EtcdClient) throws -> Result) throws -> Result {
+    /// Each call has its own connection, because a proxy can close a connection after any request.
+    private func withClient<Result>(_ url: String, token: [GRPCMetadataEntry], _ body: (EtcdClient) throws -> Result)
+        throws -> Result
+    {
         let isSecure = usesTLS(url)
         guard let endpoint = HTTPEndpoint(clientEndpoint: url, isSecure: isSecure) else {
             throw NetworkError.malformedAddress(url)
         }
         let tls = isSecure ? try Self.context(for: files) : nil
-        if let parts = (user ?? variable("USER"))?.split(separator: ":", maxSplits: 1).map(String.init),
-            let name = parts.first, urls.contains(url)
-        {
-            // The login uses a separate connection, because a proxy can close a connection after any request.
-            let client = try EtcdClient(connectingTo: endpoint, tls: tls)
-            defer { client.close() }
-            try client.authenticate(user: name, password: parts.dropFirst().first ?? variable("PASSWORD") ?? "")
-            Self.credentials.withLock { $0 = client.channel.metadata }
-        }
         let client = try EtcdClient(connectingTo: endpoint, tls: tls)
         defer { client.close() }
-        client.channel.metadata = Self.credentials.withLock { $0 }
+        client.channel.metadata = token
         return try body(client)
     }
 }
