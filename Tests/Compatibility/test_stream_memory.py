@@ -34,6 +34,15 @@ def test_waiting_messages_keep_no_calls_of_closed_connections() -> None:
         check_memory(server, 320)
 
 
+def test_calls_without_a_message_open_no_faster_than_they_are_released() -> None:
+    """They wait in the filter. The budget closes the connections, whose streams are then reset in turns."""
+    first = headers({**REQUEST, ":path": "/etcdserverpb.Watch/Watch"}, form=0x40)
+    indexed = bytes(0x80 | index for index in reversed(range(62, 62 + len(REQUEST))))
+    streams = b"".join(frame(HEADERS, END_HEADERS, stream, first if stream == 1 else indexed) for stream in range(1, 20_000, 2))
+    with PlainServer(WITH_LITTLE_MEMORY) as server, idle_connections(server, server.endpoint, 1000, START + streams):
+        check_memory(server, 320)
+
+
 def test_frames_of_a_read_message_still_count() -> None:
     """The start of a further message keeps the core's list of 60,000 frames. Ignored frames move it to a separate chunk of input."""
     whole, ignored = message(b"\x78\x78" * 30_000), frame(0xff, 0, 0, bytes(FRAME_SIZE)) * 5  # unknown fields, and an unknown type of frame

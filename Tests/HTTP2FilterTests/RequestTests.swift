@@ -164,6 +164,13 @@ import Testing
         #expect(harness.receive(resets) == .init(byteCount: 26, next: .batch))
     }
 
+    /// A closed connection resets only one batch per turn, so its streams would accumulate.
+    @Test func deferredCallsCountInTheBatch() {
+        let harness = Harness { ($0.batchStreamCount, $0.maxSilentCallCount) = (2, 0) }
+        let calls = [1, 3, 5].map { Frame.headers($0, call()).bytes }
+        #expect(harness.receive(Bytes(calls.joined())) == .init(byteCount: 2 * calls[0].count, next: .batch))
+    }
+
     @Test(arguments: [(UInt8(0), 1, 64), (0, 1500, 44), (1, 1, 1)])
     func batchCountsTheEndsOfEarlierMessages(format: UInt8, length: Int, count: Int) {
         let harness = Harness()

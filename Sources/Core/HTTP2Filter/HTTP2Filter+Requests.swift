@@ -113,6 +113,8 @@ extension HTTP2Filter {
                 return context.clientOutput.appendReset(stream: id, .refusedStream)
             }
             deferredCalls[id] = DeferredCall(block: CallEncoder.independentBlock(head))
+            // Streams must open no faster than `resetStreams` releases them.
+            batch.streamCount -= 1
             let stream = makeStream(
                 .grpc, fieldByteCount: head.storedByteCount, permitsCompression: head.permitsCompression,
                 endsStream: false)
