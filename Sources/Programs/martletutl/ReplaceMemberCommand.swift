@@ -61,7 +61,9 @@ struct ReplaceMemberCommand: ParsableCommand {
             }
         } while RealClock().monotonicNanoseconds() < deadline
         let reason = lastReason.isEmpty ? "the timeout has passed" : lastReason
-        throw CommandFailure(message: "the replacement is not complete (\(reason)); repeat the command to continue")
+        throw CommandFailure(
+            message: "the replacement is not complete (\(reason)); repeat the command without the old member's endpoint"
+        )
     }
 }
 
