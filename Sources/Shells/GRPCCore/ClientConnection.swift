@@ -105,8 +105,10 @@ final class ClientConnection {
     /// Whether the connection has no streams.
     var isIdle: Bool { filter.usedByteCount == 0 }
 
-    /// Estimated memory in bytes of the streams that a closed connection has yet to reset.
-    var closedByteCount: Int { filter.isClosed && hasStreamsToReset ? filter.usedByteCount : 0 }
+    /// Estimated memory in bytes of the streams that a closed connection has yet to reset, with their messages.
+    var closedByteCount: Int {
+        filter.isClosed && hasStreamsToReset ? filter.usedByteCount + (endpoint?.inputByteCount ?? 0) : 0
+    }
 
     /// Whether the connection needs another turn without a further event.
     var hasWork: Bool {

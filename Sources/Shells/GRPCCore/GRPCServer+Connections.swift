@@ -76,9 +76,10 @@ extension GRPCServer {
 
     /// Returns the number of completions.
     private func takeTurn<Handler: CallHandler>(of connection: ClientConnection, _ handler: Handler) -> Int {
+        let limit = max(settings.maxRequestByteCount, requestByteCount + closedByteCount - 1)
         if !connection.isFinished { connection.takeTurn() }
-        // Otherwise new streams could arrive faster than the streams of closed connections are released.
-        if requestByteCount + closedByteCount > settings.maxRequestByteCount { closedConnections.first?.takeTurn() }
+        // Above the budget, closed connections release more than the turn has taken.
+        while requestByteCount + closedByteCount > limit, let closed = closedConnections.oldest { closed.takeTurn() }
         let count = deliverRequests(handler)
         sendResponses()
         return count + deliverMessages(of: connection, handler)

@@ -1,4 +1,3 @@
-internal import DequeModule
 internal import Edge
 internal import HTTP2Filter
 package import Primitives
@@ -34,9 +33,9 @@ extension GRPCServer {
         untrustedByteCount += untrusted - exchange(&connection.countedUntrustedByteCount, with: untrusted)
         let closed = connection.closedByteCount
         guard closed != connection.countedClosedByteCount else { return }
-        if connection.countedClosedByteCount == 0 { closedConnections.append(connection) }
+        if connection.countedClosedByteCount == 0 { closedConnections.append(connection, number: connection.number) }
         closedByteCount += closed - exchange(&connection.countedClosedByteCount, with: closed)
-        while closedConnections.first?.countedClosedByteCount == 0 { closedConnections.removeFirst() }
+        if closed == 0 { closedConnections.remove(number: connection.number) }
     }
 
     /// Closes the largest connections until the untrusted memory, and then all memory, is within its limit. If idle

@@ -112,8 +112,8 @@ package final class GRPCServer: CallTransport {
     let turns = FairTimeQueue<ClientConnection>()
     /// The connections whose messages are handled before their turn.
     var earlyConnections = Deque<ClientConnection>()
-    /// The closed connections with streams to reset. Only the first connection is certain to have streams left.
-    var closedConnections = Deque<ClientConnection>()
+    /// The closed connections with streams to reset.
+    var closedConnections = ArrivalOrder<ClientConnection>()
     /// The sum of the connections' `countedClosedByteCount`.
     var closedByteCount = 0
     /// The sum of the connections' `countedByteCount`.
