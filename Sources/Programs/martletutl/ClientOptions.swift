@@ -118,7 +118,7 @@ struct ClientOptions: ParsableArguments {
         }
     }
 
-    /// Each call has its own connection, because a proxy can close a connection after any request.
+    /// Runs `body` on a new connection. A proxy can close a connection after any request.
     private func withClient<Result>(_ url: String, token: [GRPCMetadataEntry], _ body: (EtcdClient) throws -> Result)
         throws -> Result
     {
