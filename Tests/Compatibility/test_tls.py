@@ -12,6 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 import grpc
 import pytest
 
+from support.capacity import failure
 from support.certificates import Authority, credentials, openssl, replace
 from support.checks import check
 from support.servers import ETCD, ETCDCTLS, RELEASES, SERVER, Client, Server, etcd_program, free_port, log_records, run, wait_until
@@ -199,6 +200,11 @@ def test_versions_and_cipher_suites(files):  # pylint: disable=redefined-outer-n
         results = handshakes(files, server, "-tls1_3"), handshakes(files, server, "-tls1_2")
         check("without a supported suite, TLS 1.2 is disabled", not none & set(results[0].values()) and set(results[1].values()) == none, results)
         check("an insecure suite is logged", f'"cipher-suite":"{unusable[1]}"' in server.log_tail(20000), server.log_tail())
+    pair = ["--cert-file", files.server[0], "--key-file", files.server[1]]
+    secure = f"127.0.0.1:{free_port()}"
+    with Server(flags=[*pair, "--cipher-suites", unusable[0], "--tls-max-version=TLS1.2", "--listen-metrics-urls", f"https://{secure}"]) as server:
+        problem = failure(secure, "/health", ssl.create_default_context(cafile=files.authority.certificate))
+        check("without any version, the member starts and its handshakes fail", "SSL" in problem and server.alive(), problem)
     for name, names in suites.items():
         pair = files.server if name == "server" else files.clients["an RSA certificate"]
         *permitted, excluded = names

@@ -115,10 +115,6 @@ import Testing
             "cannot listen on TLS for 127.0.0.1:1: KeyFile and CertFile are not presented"
         ),
         (
-            ["--cipher-suites=TLS_RSA_WITH_RC4_128_SHA", "--tls-max-version=TLS1.2"],
-            "--cipher-suites contains no supported cipher suite of TLS 1.2, and TLS 1.3 is disabled"
-        ),
-        (
             ["--auto-tls", "--self-signed-cert-validity=0"],
             "selfSignedCertValidity is invalid,it should be greater than 0"
         ),
@@ -174,6 +170,14 @@ import Testing
         let warning = "certificates of clients are restricted, but not required; set --peer-client-cert-auth"
         #expect(try configuration(arguments).notes.contains { $0.message == warning })
         #expect(try !configuration(arguments + ["--peer-client-cert-auth"]).notes.contains { $0.message == warning })
+    }
+
+    @Test(arguments: ["TLS_AES_128_GCM_SHA256", "TLS_RSA_WITH_RC4_128_SHA"])
+    func unusableCipherSuitesCauseAWarning(suite: String) throws {
+        let configuration = try configuration(["--cipher-suites=\(suite)", "--tls-max-version=TLS1.2"])
+        let protocols = configuration.server.clientCertificates.protocols
+        #expect(!protocols.acceptsTLS12 && !protocols.acceptsTLS13)
+        #expect(configuration.notes.contains { $0.message.hasSuffix("all TLS handshakes will fail") })
     }
 
     /// The scheme of the first endpoint decides whether TLS is used. Without a scheme, the flags do.

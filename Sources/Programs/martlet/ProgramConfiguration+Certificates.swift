@@ -171,12 +171,9 @@ extension ProgramConfiguration {
             }
         }
         guard protocols.cipherSuites.isEmpty else { return }
-        guard protocols.acceptsTLS13 else {
-            throw ConfigurationError(
-                "--cipher-suites contains no supported cipher suite of TLS 1.2, and TLS 1.3 is disabled")
-        }
         protocols.acceptsTLS12 = false
-        notes.append(Note("--cipher-suites contains no supported cipher suite of TLS 1.2; only TLS 1.3 is enabled"))
+        let effect = protocols.acceptsTLS13 ? "only TLS 1.3 is enabled" : "all TLS handshakes will fail"
+        notes.append(Note("--cipher-suites contains no supported cipher suite of TLS 1.2; \(effect)"))
     }
 
     /// Returns the certificates for discovery; nil if it does not use TLS. As in etcd, the scheme of the first endpoint
