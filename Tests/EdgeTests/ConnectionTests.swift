@@ -161,6 +161,31 @@ import X509
         try server.expect(Bytes(text: TestPort.request) + bytes)
     }
 
+    /// OpenSSL allocates the announced length of a ClientHello before it rejects the renegotiation.
+    @Test func anIncompleteHandshakeMessageEndsAnEstablishedConnection() throws {
+        let (client, server) = try connect(.tls12)
+        let ssl = try #require(client.connection.tls?.ssl)
+        server.isReading = false
+        client.write("data")
+        // A long ticket makes the message longer than a record.
+        var ticket = Bytes(repeating: 1, count: 1000)
+        SSL_clear_options(ssl, .max)
+        #expect(SSL_ctrl(ssl, SSL_CTRL_SET_MAX_SEND_FRAGMENT, 512, nil) == 1)
+        #expect(SSL_set_session_ticket_ext(ssl, &ticket, Int32(ticket.count)) == 1)
+        #expect(SSL_renegotiate(ssl) == 1 && SSL_do_handshake(ssl) == -1)
+        client.connection.flush()
+        // Only the data and the first record of the message arrive.
+        var records = Bytes(repeating: 0, count: 4096)
+        let count = recv(server.connection.socket.descriptor, &records, records.count, 0)
+        let end = (0..<2).reduce(0) { start, _ in start + 5 + Int(records[start + 3]) << 8 + Int(records[start + 4]) }
+        try #require(end < count)
+        #expect(send(client.connection.socket.descriptor, records, end, 0) == end)
+        server.isReading = true
+        try server.waitForEnd()
+        #expect(server.failure == .tls("tls: incomplete message after the handshake"))
+        #expect(server.received == Bytes(text: TestPort.request))
+    }
+
     @Test func shortRecordsTakeSeveralReads() throws {
         let (client, server) = try connect(.tls13)
         let ssl = try #require(client.connection.tls?.ssl)

@@ -110,11 +110,14 @@ package final class Connection: @unchecked Sendable {
         let count = min(prefix.count, target.count)
         unsafe target.copyBytes(from: prefix[..<count])
         prefix = Bytes(prefix[count...])
+        guard count < target.count else { return .bytes(count) }
+        switch unsafe readAfterPrefix(into: .init(rebasing: target[count...])) {
+        case .bytes(let further): return .bytes(count + further)
         // The next read reports an end of the input again.
-        guard count < target.count,
-            case .bytes(let further) = unsafe readAfterPrefix(into: .init(rebasing: target[count...]))
-        else { return .bytes(count) }
-        return .bytes(count + further)
+        case .wouldBlock, .end: return .bytes(count)
+        // A failed TLS session can keep memory until the connection is closed.
+        case .failed(let error): return .failed(error)
+        }
     }
 
     /// Reads one byte, which a later `read` returns. This finds the end of the input without taking any.

@@ -195,6 +195,14 @@ final class TLSSession {
             guard count > 0 else { break }
             total += Int(count)
         }
+        // OpenSSL allocates the announced length of a handshake message, outside every budget, and keeps it after an
+        // error. Earlier data is dropped, so that the owner closes the connection before it waits in any queue. The
+        // only valid message of a client is a key update of five bytes.
+        if case .client = party, unsafe SSL_in_init(ssl) == 1 {
+            let failure = Connection.Input.failed(writeFailure ?? .tls("tls: incomplete message after the handshake"))
+            inputEnd = failure
+            return failure
+        }
         return total > 0 ? .bytes(total) : inputEnd ?? .wouldBlock
     }
 
