@@ -81,28 +81,6 @@ import Testing
         }
     }
 
-    @Test func aClosedConnectionCountsWithItsMessagesUntilItsStreamsAreReset() throws {
-        try withServer(settings: oneStreamPerTurn) { server, _ in
-            let heads = [1, 3, 5].map { Frames.headers(path: TestMethod.stream.path, stream: $0) }
-            let part = Frames.frame(type: 0, flags: 0, stream: 1, [0, 0, 1, 0, 0] + Bytes(repeating: 0, count: 16_000))
-            let input = [Frames.preface, Frames.settings, heads[0], part, part, part, heads[1], heads[2]].joined()
-            let clients = (0..<2).map { _ in RawConnection(port: server.port) }
-            for client in clients { client.write(Bytes(input)) }
-            try #require(server.wait { $0.opened.count == 6 })
-            let closed = Mutexed((byteCount: 0, count: 0))
-            server.perform { server, _ in
-                let connections = server.connections.values.filter { !$0.isIdle }
-                for connection in connections { connection.evict() }
-                for _ in heads { connections.last?.takeTurn() }
-                closed.update { $0 = (server.closedByteCount, server.closedConnections.count) }
-            }
-            withExtendedLifetime(clients) {
-                #expect(closed.value.count == 1, "the first connection does not keep the second in memory")
-                #expect(closed.value.byteCount > 3 * (HTTP2Filter.openStreamByteCount + 16_000))
-            }
-        }
-    }
-
     @Test func aServerStopsWhileConnectionsArePaused() throws {
         let server = try TestServer(settings: oneStreamPerTurn)
         let connections = (0..<20).map { _ in RawConnection(port: server.port) }

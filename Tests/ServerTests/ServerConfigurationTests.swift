@@ -14,4 +14,10 @@ import Testing
         configuration.grpc.http2.maxMessageByteCount = message << 20
         #expect(configuration.frontEnd.maxRequestByteCount == expected << 20)
     }
+
+    @Test func frontEndsDivideTheWaitingConnections() {
+        var configuration = ServerConfiguration(dataDirectory: "/data")
+        configuration.frontEndCount = 4
+        #expect(configuration.frontEnd.maxWaitingSecureCount == 512)
+    }
 }

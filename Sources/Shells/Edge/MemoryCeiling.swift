@@ -24,6 +24,8 @@ package struct MemoryCeiling: Sendable {
     private let residentByteCount: @Sendable () -> Int
     /// The earliest time of the next measurement, in nanoseconds.
     private var nextMeasurement: UInt64 = 0
+    /// The limit in bytes that the latest measurement has found; `Int.max` before the first one.
+    package private(set) var latestLimit = Int.max
 
     /// - Parameters:
     ///   - memoryByteCount: The memory limit of the process in bytes.
@@ -52,8 +54,10 @@ package struct MemoryCeiling: Sendable {
         else { return budgetByteCount }
         let (resident, eighth) = (residentByteCount(), memoryByteCount / 8)
         nextMeasurement = now + UInt64(max(Self.leastIntervalNanoseconds, (6 * eighth - resident) / Self.maxGrowthRate))
-        guard resident > 6 * eighth else { return budgetByteCount }
         let share = Double(7 * eighth - resident) / Double(max(1, eighth))
-        return max(budgetByteCount / Self.maxDivisor, Int(max(0, share) * Double(budgetByteCount)))
+        latestLimit =
+            share >= 1
+            ? budgetByteCount : max(budgetByteCount / Self.maxDivisor, Int(max(0, share) * Double(budgetByteCount)))
+        return latestLimit
     }
 }

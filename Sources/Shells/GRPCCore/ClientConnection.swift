@@ -82,12 +82,20 @@ final class ClientConnection {
         updateTimer()
     }
 
-    /// Estimated memory in bytes of the connection, with its requests and its unsent output. Once the requests are
-    /// being released, only the output counts.
-    var usedByteCount: Int {
-        guard !filter.isClosed else { return socket.unsentByteCount }
-        return baseByteCount + filter.keptByteCount + filter.usedByteCount + input.count
-            + (endpoint?.inputByteCount ?? 0) + socket.unsentByteCount + (pipe?.unsentByteCount ?? 0)
+    /// Estimated memory in bytes that an eviction frees, or moves to `closedByteCount`.
+    var usedByteCount: Int { (filter.isClosed ? 0 : stateByteCount) + socket.unsentByteCount }
+
+    /// Estimated memory in bytes that a closed connection keeps while it resets its streams or lingers.
+    ///
+    /// Lingering does not count during a shutdown: it delivers the last responses, and no new connections arrive.
+    var closedByteCount: Int {
+        filter.isClosed && (hasStreamsToReset || !socket.isClosed && !server.isDraining) ? stateByteCount : 0
+    }
+
+    /// Estimated memory in bytes of the connection and its requests, without the socket's output.
+    private var stateByteCount: Int {
+        baseByteCount + filter.keptByteCount + filter.usedByteCount + input.count + (endpoint?.inputByteCount ?? 0)
+            + (pipe?.unsentByteCount ?? 0)
     }
 
     /// Estimated memory in bytes that the connection needs for its trusted streams, including its output. It can exceed
@@ -104,11 +112,6 @@ final class ClientConnection {
 
     /// Whether the connection has no streams.
     var isIdle: Bool { filter.usedByteCount == 0 }
-
-    /// Estimated memory in bytes of the streams that a closed connection has yet to reset, with their messages.
-    var closedByteCount: Int {
-        filter.isClosed && hasStreamsToReset ? filter.usedByteCount + (endpoint?.inputByteCount ?? 0) : 0
-    }
 
     /// Whether the connection needs another turn without a further event.
     var hasWork: Bool {
@@ -313,6 +316,13 @@ final class ClientConnection {
         // A client that does not read would keep its output in memory while the connection lingers.
         guard socket.unsentByteCount > 0 else { return }
         abort()
+        deliver()
+    }
+
+    /// Frees a part of `closedByteCount`: a batch of streams, and after the last batch the lingering socket.
+    func release() {
+        assertAlways(filter.isClosed, "only a closed connection is released")
+        if hasStreamsToReset { hasStreamsToReset = !filter.resetStreams() } else { abort() }
         deliver()
     }
 

@@ -30,7 +30,7 @@ extension GRPCServer {
     func admitConnections() {
         for _ in 0..<Self.maxConnectionsPerPoll {
             guard let arrival = connectionPort.next() else { return }
-            add(arrival.connection, httpServer: arrival.httpServer)
+            releasingClosedConnections { add(arrival.connection, httpServer: arrival.httpServer) }
         }
     }
 
@@ -76,10 +76,7 @@ extension GRPCServer {
 
     /// Returns the number of completions.
     private func takeTurn<Handler: CallHandler>(of connection: ClientConnection, _ handler: Handler) -> Int {
-        let limit = max(settings.maxRequestByteCount, requestByteCount + closedByteCount - 1)
-        if !connection.isFinished { connection.takeTurn() }
-        // Above the budget, closed connections release more than the turn has taken.
-        while requestByteCount + closedByteCount > limit, let closed = closedConnections.oldest { closed.takeTurn() }
+        if !connection.isFinished { releasingClosedConnections(connection.takeTurn) }
         let count = deliverRequests(handler)
         sendResponses()
         return count + deliverMessages(of: connection, handler)
@@ -191,9 +188,8 @@ package final class GRPCConnectionPort: Sendable {
     private let poller: Poller
     private let maxSecureCount: Int
 
-    /// - Parameter maxSecureCount: Maximum number of waiting connections with TLS, half of them for one network. Each
-    ///   can hold 36 KiB, and handshakes can be faster than a busy loop.
-    init(poller: Poller, maxSecureCount: Int = 2048) {
+    /// - Parameter maxSecureCount: See `GRPCServerSettings.maxWaitingSecureCount`.
+    init(poller: Poller, maxSecureCount: Int) {
         self.poller = poller
         self.maxSecureCount = maxSecureCount
     }

@@ -7,6 +7,16 @@ package import Primitives
 ///
 /// The charge of a connection does not show which gaps it has left in the heap. Without this distinction, a stranger
 /// could fill the heap with a small charge, and the server would close the connections of its largest user.
+///
+/// A connection counts until its memory is free:
+///
+/// ```
+///          evict, or any other close                    release, or its own turns
+///   open ─────────────────────────────> closed ──────────────────────────────────────> finished
+///   `requestByteCount`                  `closedByteCount`
+/// ```
+///
+/// Only open connections cause evictions, because an eviction frees nothing that a closed connection keeps.
 extension GRPCServer {
     /// Counts a stream as a user's until its end. Its unread messages, and the other calls of its connection, are not
     /// trusted, because a proxy can share a connection between users and strangers.
@@ -38,12 +48,31 @@ extension GRPCServer {
         if closed == 0 { closedConnections.remove(number: connection.number) }
     }
 
+    /// The memory in bytes to which the ceiling applies.
+    var ceilingByteCount: Int { untrustedByteCount + closedByteCount }
+
+    /// Runs work that can take memory. Above a limit, closed connections then release more than the work has taken.
+    ///
+    /// Their own turns do not suffice, because busy connections with the same address can delay these. Releasing all
+    /// excess at once would stall the loop, because the core needs 50 us for each stream.
+    func releasingClosedConnections(_ work: () -> Void) {
+        var total: Int { requestByteCount + closedByteCount }
+        let previousTotal = total
+        work()
+        while total > settings.maxRequestByteCount || ceilingByteCount > ceiling.latestLimit,
+            let closed = closedConnections.oldest
+        {
+            closed.release()
+            if total < previousTotal { return }
+        }
+    }
+
     /// Closes the largest connections until the untrusted memory, and then all memory, is within its limit. If idle
     /// connections use half of the budget, the oldest of those are closed first, so that leaked ones interrupt no call.
     func limitMemory() {
         let budget = settings.maxRequestByteCount
         let limit = min(
-            ceiling.limit(budgetByteCount: budget, usedByteCount: untrustedByteCount, now: now),
+            ceiling.limit(budgetByteCount: budget, usedByteCount: ceilingByteCount, now: now),
             max(budget / 2, budget - (requestByteCount - untrustedByteCount)))
         if untrustedByteCount > limit {
             countAll()

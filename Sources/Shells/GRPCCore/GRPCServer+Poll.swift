@@ -99,7 +99,7 @@ extension GRPCServer {
 
     func nanosecondsToNextWork(max limit: UInt64) -> UInt64 {
         let measurement = ceiling.deadline(
-            budgetByteCount: settings.maxRequestByteCount, usedByteCount: untrustedByteCount)
+            budgetByteCount: settings.maxRequestByteCount, usedByteCount: ceilingByteCount)
         let time = min(waitingCalls.first?.watchAt ?? .max, nextDeadline ?? .max, measurement ?? .max)
         return min(limit, time - min(time, now))
     }

@@ -112,7 +112,7 @@ package final class GRPCServer: CallTransport {
     let turns = FairTimeQueue<ClientConnection>()
     /// The connections whose messages are handled before their turn.
     var earlyConnections = Deque<ClientConnection>()
-    /// The closed connections with streams to reset.
+    /// The closed connections that still have memory to release.
     var closedConnections = ArrivalOrder<ClientConnection>()
     /// The sum of the connections' `countedClosedByteCount`.
     var closedByteCount = 0
@@ -141,7 +141,7 @@ package final class GRPCServer: CallTransport {
         ceiling = settings.ceiling
         services = ServiceNames(paths: methods.map(\.path) + HealthService.paths)
         filterContext = FilterContext(settings: settings.http2)
-        connectionPort = GRPCConnectionPort(poller: poller)
+        connectionPort = GRPCConnectionPort(poller: poller, maxSecureCount: settings.maxWaitingSecureCount)
         events = CoreEvents(poller: poller)
         entry = CoreEntry()
         guard let queue = unsafe OpaquePointer(martlet_create_callback_queue()),
@@ -203,6 +203,9 @@ package struct GRPCServerSettings: Sendable {
     package var ceiling = MemoryCeiling.unlimited
     /// Receives the address of a connection that is closed for these reasons, and its memory in bytes.
     package var reportEviction: @Sendable (_ address: String, _ byteCount: Int) -> Void = { _, _ in }
+    /// Maximum number of new connections with TLS that wait for the loop, half of them for one network. Each can hold
+    /// 36 KiB, and handshakes can be faster than a busy loop.
+    package var maxWaitingSecureCount = 2048
     /// Time in nanoseconds after which a `poll` takes no further requests, so that the owner's work continues.
     package var turnNanoseconds: UInt64 = 2_000_000
     /// Number of requests and messages after which a `poll` serves no further connection. Necessary if the handler

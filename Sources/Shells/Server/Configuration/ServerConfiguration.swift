@@ -115,6 +115,7 @@ public struct ServerConfiguration: Sendable {
         var settings = grpc
         let maxByteCount = max(Self.maxFrontEndByteCount, 2 * grpc.http2.maxMessageByteCount)
         settings.maxRequestByteCount = min(grpc.maxRequestByteCount / max(1, frontEndCount), maxByteCount)
+        settings.maxWaitingSecureCount = max(1, grpc.maxWaitingSecureCount / max(1, frontEndCount))
         if frontEndCount > 1 { settings.maxEventCount = 64 }
         settings.reportEviction = { [logger] address, byteCount in
             logger.warning(
