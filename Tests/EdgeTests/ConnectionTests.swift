@@ -1,4 +1,5 @@
 import COpenSSL
+import CPlatform
 import Glibc
 import Primitives
 import Testing
@@ -231,6 +232,39 @@ import X509
             }
             #expect(server.mayHaveInput == hasInput)
         }
+    }
+
+    /// OpenSSL needs 200 bytes for each empty name of an authority or of a responder.
+    @Test func theListsOfAClientHelloAreFreedAfterTheHandshake() throws {
+        let (clientTLS, serverTLS) = (try TestTLS(.client), try TestTLS(.server))
+        func keptByteCount(nameCount: Int) throws -> Int {
+            let (client, server) = try #require(Connection.pair())
+            let session = TLSSession(clientTLS.context, socket: client.socket, party: .server(host: nil))
+            client.tls = session
+            let (authorities, responders) = (OPENSSL_sk_new_null(), OPENSSL_sk_new_null())
+            for _ in 0..<nameCount {
+                OPENSSL_sk_push(authorities, UnsafeRawPointer(X509_NAME_new()))
+                Bytes([0xa1, 2, 0x30, 0]).withUnsafeBufferPointer { encoded in
+                    var start = encoded.baseAddress
+                    OPENSSL_sk_push(responders, UnsafeRawPointer(d2i_OCSP_RESPID(nil, &start, encoded.count)))
+                }
+            }
+            SSL_set0_CA_list(session.ssl, authorities)
+            SSL_ctrl(session.ssl, SSL_CTRL_SET_TLSEXT_STATUS_REQ_TYPE, Int(TLSEXT_STATUSTYPE_ocsp), nil)
+            SSL_ctrl(session.ssl, SSL_CTRL_SET_TLSEXT_STATUS_REQ_IDS, 0, UnsafeMutableRawPointer(responders))
+            var (isComplete, readable) = (false, martlet_readiness())
+            readable.has_input = true
+            for _ in 0..<2 {
+                for end in [client, server] { end.socket.update(readable) }
+                _ = try client.continueHandshake(clientTLS.context, asServer: false)
+                isComplete = try server.continueHandshake(serverTLS.context, asServer: true)
+            }
+            try #require(isComplete)
+            return try #require(server.tls).handshakeByteCount
+        }
+        // The first handshake also fills caches.
+        let byteCounts = try [0, 0, 300].map(keptByteCount)
+        #expect(byteCounts[1] > 0 && byteCounts[2] < byteCounts[1] + 1000)
     }
 
     @Test(arguments: [Security.tls12, .tls13])

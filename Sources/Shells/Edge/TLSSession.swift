@@ -95,8 +95,8 @@ final class TLSSession {
         ERR_clear_error()
         turn.readCount = 0
         let balance = martlet_openssl_balance()
+        defer { handshakeByteCount += martlet_openssl_balance() - balance }
         let outcome = unsafe SSL_do_handshake(ssl)
-        handshakeByteCount += martlet_openssl_balance() - balance
         socket.flush()
         // A client ignores any number of `HelloRequest`s.
         guard turn.messageCount <= Self.maxMessageCount else { return .failed(Self.flood) }
@@ -110,6 +110,7 @@ final class TLSSession {
             }
         }
         isStarved = false
+        freeReceivedLists()
         guard let configuration = configuration.take() else { return .failed(.tls("tls: repeated handshake")) }
         guard configuration.verifiesOtherSide else { return .complete(nil) }
         guard case .success(let identity)? = verdict.take() else {
@@ -128,11 +129,29 @@ final class TLSSession {
             context.remember(socket.descriptor, verified, policyNumber: version.policyNumber)
             chainByteCount = verified.byteCount
         }
-        // OpenSSL's parsed copies are not needed, and can be twelve times as large.
-        while let parsed = unsafe OPENSSL_sk_pop(SSL_get_peer_cert_chain(ssl)) {
-            unsafe X509_free(OpaquePointer(parsed))
-        }
         return .complete(identity)
+    }
+
+    /// Frees the lists that OpenSSL has parsed from the other side's messages. It would keep them for the whole
+    /// connection, in up to 50 times their encoded size.
+    private func freeReceivedLists() {
+        func empty(_ list: OpaquePointer?, _ free: (OpaquePointer?) -> Void) {
+            guard unsafe OPENSSL_sk_num(list) > 0 else { return }
+            while let element = unsafe OPENSSL_sk_pop(list) { unsafe free(OpaquePointer(element)) }
+            // This shrinks the list's array.
+            unsafe OPENSSL_sk_reserve(list, 0)
+        }
+        func statusRequestList(_ command: Int32) -> OpaquePointer? {
+            var list: OpaquePointer?
+            unsafe SSL_ctrl(ssl, command, 0, &list)
+            return unsafe list
+        }
+        unsafe empty(SSL_get_peer_cert_chain(ssl), X509_free)
+        unsafe empty(SSL_get0_peer_CA_list(ssl), X509_NAME_free)
+        unsafe empty(statusRequestList(SSL_CTRL_GET_TLSEXT_STATUS_REQ_IDS), OCSP_RESPID_free)
+        unsafe empty(statusRequestList(SSL_CTRL_GET_TLSEXT_STATUS_REQ_EXTS), X509_EXTENSION_free)
+        // The cipher suites are constants.
+        unsafe empty(SSL_get_client_ciphers(ssl)) { _ in }
     }
 
     /// Counts a message of the handshake protocol, and keeps the certificates. OpenSSL's copies can have another

@@ -204,7 +204,7 @@ package struct GRPCServerSettings: Sendable {
     /// Receives the address of a connection that is closed for these reasons, and its memory in bytes.
     package var reportEviction: @Sendable (_ address: String, _ byteCount: Int) -> Void = { _, _ in }
     /// Maximum number of new connections with TLS that wait for the loop, half of them for one network. Each can hold
-    /// 36 KiB, and handshakes can be faster than a busy loop.
+    /// 48 KiB, and handshakes can be faster than a busy loop.
     package var maxWaitingSecureCount = 2048
     /// Time in nanoseconds after which a `poll` takes no further requests, so that the owner's work continues.
     package var turnNanoseconds: UInt64 = 2_000_000
