@@ -71,6 +71,7 @@ import Testing
             case 42..<62:
                 let request = generator.range()
                 try compare(request, { try bench.range(request) }, { try model.range(request) })
+                try lookUp(request)
             case 62..<74: try txn()
             case 74..<78: try readOnlyTxn()
             case 78..<82: try compact()
@@ -81,6 +82,17 @@ import Testing
             default: try revoke()
             }
             if !bench.mvcc.hasPendingCompaction { try compactionIsDone() }
+        }
+
+        /// Compares the shortcut for single keys, which must accept the request once its options permit that.
+        func lookUp(_ request: RangeRequest) throws {
+            var plain = request
+            (plain.rangeEnd, plain.countOnly, plain.keysOnly) = ([], false, false)
+            (plain.minModRevision, plain.maxModRevision) = (0, 0)
+            (plain.minCreateRevision, plain.maxCreateRevision) = (0, 0)
+            if plain != request { #expect(try bench.mvcc.lookUp(request) == nil) }
+            let found = { try RangeResponse(response: try #require(try self.bench.mvcc.lookUp(plain))) }
+            try compare(plain, found, { try model.range(plain) })
         }
 
         func put() throws {

@@ -75,10 +75,34 @@ extension MVCCStore {
     /// - Parameter current: The newest visible revision. Within a transaction that has written, this is the
     ///   transaction's own revision.
     func openRange(_ request: RangeRequest, current: Int64) throws(MVCCError) -> RangeCursor {
-        counts.rangeCount &+= 1
-        guard request.revision <= current else { throw .etcd(.futureRev) }
-        guard request.revision <= 0 || request.revision >= compactedRevision else { throw .etcd(.compacted) }
+        try beginRange(at: request.revision, current: current)
         return open(request, current: current)
+    }
+
+    private func beginRange(at revision: Int64, current: Int64) throws(MVCCError) {
+        counts.rangeCount &+= 1
+        guard revision <= current else { throw .etcd(.futureRev) }
+        guard revision <= 0 || revision >= compactedRevision else { throw .etcd(.compacted) }
+    }
+
+    /// Executes a range that reads the record of one key. This is the most frequent read, and a cursor would add two
+    /// thirds to its cost.
+    ///
+    /// - Returns: The response, whose body is empty if the key does not exist; nil for any other range.
+    /// - Throws: `FutureRev` or `Compacted`.
+    package func lookUp(_ request: RangeRequest) throws(MVCCError) -> EncodedResponse? {
+        guard request.rangeEnd.isEmpty, !request.countOnly, !request.keysOnly, !request.hasFilter else { return nil }
+        try beginRange(at: request.revision, current: currentRevision)
+        var body = Bytes()
+        if let change = index.find(request.key)?.live(at: request.revision <= 0 ? currentRevision : request.revision) {
+            try withRecord(change) { record in
+                body.reserveCapacity(record.byteCount + RangeCursor.framingByteCount)
+                body.appendField(2, contentByteCount: record.byteCount)
+                body.append(contentsOf: record)
+            }
+            body.appendField(4, varint: 1)
+        }
+        return EncodedResponse(revision: currentRevision, body: body)
     }
 
     /// Executes one slice of a range read.

@@ -89,7 +89,7 @@ package struct RangeCursor: ~Copyable, Sendable {
     var hasCreateFilter: Bool { request.minCreateRevision != 0 || request.maxCreateRevision != 0 }
 
     /// Length in bytes of a record's tag and length, and of the usual fields after the last record.
-    private static let framingByteCount = 16
+    static let framingByteCount = 16
 
     /// Appends a stored record to the response, without its value if the request has `keys_only`.
     ///

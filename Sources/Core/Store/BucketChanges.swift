@@ -189,7 +189,7 @@ struct ChangeTable: Sendable {
 
     /// Returns the change of a record: nil if it did not change, `.some(nil)` if it was deleted.
     func change(_ bucket: Bucket, of key: Bytes) -> Bytes?? {
-        buckets[Int(bucket.rawValue)].change(of: key)
+        count == 0 ? nil : buckets[Int(bucket.rawValue)].change(of: key)
     }
 
     subscript(bucket: Bucket) -> BucketChanges {

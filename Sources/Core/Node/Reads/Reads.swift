@@ -206,6 +206,13 @@ package final class Reads: Component {
         let start = state.measurements.stopwatch()
         do throws(MVCCError) {
             try state.checkRead(.range(request), sender)
+            if let response = try state.mvcc.lookUp(request) {
+                let outline = SlowRequest.Response(
+                    revision: response.revision, byteCount: response.body.count, keyCount: response.body.isEmpty ? 0 : 1
+                )
+                state.measureRange(outline, token, start: start)
+                return state.respond(token, .success(response))
+            }
             var cursor = try state.mvcc.openRange(request)
             let slice = state.settings.rangeSlice
             var isDone = try state.mvcc.step(&cursor, budget: slice)
@@ -248,9 +255,13 @@ extension NodeState {
 
     /// Counts a completed range, and reports it if it was slow.
     func measureRange(_ cursor: borrowing RangeCursor, _ token: RequestToken, start: UInt64) {
+        let response = SlowRequest.Response(
+            revision: cursor.headerRevision, byteCount: cursor.bodyByteCount, keyCount: cursor.recordCount)
+        measureRange(response, token, start: start)
+    }
+
+    func measureRange(_ response: SlowRequest.Response, _ token: RequestToken, start: UInt64) {
         if let time = measurements.rangeEnded(succeeded: true, since: start) {
-            let response = SlowRequest.Response(
-                revision: cursor.headerRevision, byteCount: cursor.bodyByteCount, keyCount: cursor.recordCount)
             reportSlow(token, nanoseconds: time, .success(response))
         }
     }
