@@ -3,19 +3,29 @@ internal import Primitives
 /// Writes HTTP/2 frames (RFC 9113, section 6).
 extension [UInt8] {
     package mutating func append(_ bytes: Span<UInt8>) {
-        unsafe bytes.withUnsafeBufferPointer { unsafe append(contentsOf: $0) }
+        if !bytes.isEmpty { unsafe bytes.withUnsafeBufferPointer { unsafe append(contentsOf: $0) } }
     }
 
     mutating func append(bigEndian number: UInt32) {
-        unsafe Swift.withUnsafeBytes(of: number.bigEndian) { unsafe append(contentsOf: $0) }
+        append(bytesOf: number.bigEndian)
+    }
+
+    /// Appends the memory of a number, or of a tuple without padding. The length is constant, so this needs no call.
+    @inline(__always)
+    private mutating func append<Value: BitwiseCopyable>(bytesOf value: Value) {
+        let count = MemoryLayout<Value>.size
+        append(addingCapacity: count) { output in
+            unsafe output.withUnsafeMutableBufferPointer { buffer, initializedCount in
+                unsafe UnsafeMutableRawBufferPointer(buffer).storeBytes(of: value, as: Value.self)
+                initializedCount = count
+            }
+        }
     }
 
     package mutating func append(_ header: FrameHeader) {
         let first = UInt64(header.length) << 40 | UInt64(header.kind.rawValue) << 32
         let number = first | UInt64(header.flags.rawValue) << 24 | UInt64(header.stream >> 8)
-        unsafe Swift.withUnsafeBytes(of: (number.bigEndian, UInt8(truncatingIfNeeded: header.stream))) {
-            unsafe append(contentsOf: $0)
-        }
+        append(bytesOf: (number.bigEndian, UInt8(truncatingIfNeeded: header.stream)))
     }
 
     /// Sets the length in the header at `offset` so that its frame ends with these bytes. Returns the length.

@@ -34,7 +34,10 @@ struct StreamTable<Value> {
             guard let value = values[index] else { unreachable("an index refers to an open stream") }
             return value
         }
-        set { values[index] = newValue }
+        _modify {
+            guard values[index] != nil else { unreachable("an index refers to an open stream") }
+            yield &values[index]!
+        }
     }
 
     mutating func append(_ value: Value, id: UInt32) {
