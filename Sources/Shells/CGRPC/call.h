@@ -72,8 +72,11 @@ static inline void martlet_call_reset(martlet_call *call) {
         grpc_metadata_array_init(&call->metadata);
     }
     call->trailing_metadata.count = 0;
-    grpc_call_details_destroy(&call->details);
-    grpc_call_details_init(&call->details);
+    // Only calls of unknown methods have details, and their destruction creates an execution context.
+    if (call->details.method.refcount || call->details.host.refcount) {
+        grpc_call_details_destroy(&call->details);
+        grpc_call_details_init(&call->details);
+    }
     grpc_slice_unref(call->status_details);
     call->status_details = grpc_empty_slice();
     call->status = GRPC_STATUS_OK;
