@@ -162,8 +162,8 @@ import X509
         try server.expect(Bytes(text: TestPort.request) + bytes)
     }
 
-    /// OpenSSL allocates the announced length of a ClientHello before it rejects the renegotiation.
-    @Test func anIncompleteHandshakeMessageEndsAnEstablishedConnection() throws {
+    /// OpenSSL allocates the announced length of a ClientHello, and keeps a copy after it has rejected it.
+    @Test(arguments: [false, true]) func aRenegotiationEndsTheConnection(isComplete: Bool) throws {
         let (client, server) = try connect(.tls12)
         let ssl = try #require(client.connection.tls?.ssl)
         server.isReading = false
@@ -175,15 +175,16 @@ import X509
         #expect(SSL_set_session_ticket_ext(ssl, &ticket, Int32(ticket.count)) == 1)
         #expect(SSL_renegotiate(ssl) == 1 && SSL_do_handshake(ssl) == -1)
         client.connection.flush()
-        // Only the data and the first record of the message arrive.
         var records = Bytes(repeating: 0, count: 4096)
         let count = recv(server.connection.socket.descriptor, &records, records.count, 0)
         let end = (0..<2).reduce(0) { start, _ in start + 5 + Int(records[start + 3]) << 8 + Int(records[start + 4]) }
         try #require(end < count)
-        #expect(send(client.connection.socket.descriptor, records, end, 0) == end)
+        // An incomplete message ends after the data and its own first record.
+        let sentCount = isComplete ? count : end
+        #expect(send(client.connection.socket.descriptor, records, sentCount, 0) == sentCount)
         server.isReading = true
         try server.waitForEnd()
-        #expect(server.failure == .tls("tls: incomplete message after the handshake"))
+        #expect(server.failure == .tls("tls: unexpected message after the handshake"))
         #expect(server.received == Bytes(text: TestPort.request))
     }
 
@@ -260,7 +261,7 @@ import X509
                 isComplete = try server.continueHandshake(serverTLS.context, asServer: true)
             }
             try #require(isComplete)
-            return try #require(server.tls).handshakeByteCount
+            return try #require(server.tls).addedByteCount
         }
         // The first handshake also fills caches.
         let byteCounts = try [0, 0, 300].map(keptByteCount)

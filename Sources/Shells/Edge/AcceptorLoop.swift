@@ -271,7 +271,7 @@ final class AcceptorLoop {
 
     /// Records the memory of a TLS session, which counts until a server takes the connection. May drop any connection.
     private func countHandshake(of arrival: Arrival) {
-        let byteCount = max(arrival.connection.tls?.handshakeByteCount ?? 0, Self.minSessionByteCount)
+        let byteCount = max(arrival.connection.tls?.addedByteCount ?? 0, Self.minSessionByteCount)
         handshakes.update(arrival, number: arrival.number, from: arrival.network, byteCount: byteCount)
         while let excess = handshakes.excess { drop(excess) }
     }
@@ -300,7 +300,11 @@ final class AcceptorLoop {
         }
         let (speaks, hasMore) = (ConnectionProtocol(prefix: prefix), connection.mayHaveInput)
         connection.prefix = prefix
-        guard let speaks else { return hasMore ? enqueue(arrival) : () }
+        guard let speaks else {
+            if hasMore { enqueue(arrival) }
+            if connection.tls != nil { countHandshake(of: arrival) }
+            return
+        }
         guard let server = server(for: speaks, arrival.services) else {
             if speaks == .http1 { connection.write(Self.badRequest) }
             return reject(arrival)

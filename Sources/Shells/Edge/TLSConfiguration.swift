@@ -126,7 +126,7 @@ final class TLSConfiguration: @unchecked Sendable {
         unsafe SSL_CTX_set_client_CA_list(pointer, list)
     }
 
-    /// Rejects long lists in a ClientHello. OpenSSL needs up to 50 times their size, and keeps some after the handshake.
+    /// Rejects long lists in a ClientHello. OpenSSL needs up to 50 times their size.
     private func limitLists() {
         unsafe SSL_CTX_set_client_hello_cb(
             pointer,

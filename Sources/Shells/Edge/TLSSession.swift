@@ -39,6 +39,8 @@ final class TLSSession {
     private var turn = (readCount: 0, messageCount: 0)
     /// Whether OpenSSL has waited for the socket since it last returned data.
     private var isStarved = false
+    /// Whether a ClientHello has followed the handshake. OpenSSL rejects this renegotiation only with a warning.
+    private var hasLateHello = false
     /// The result of the socket's last read if it was the end or an error.
     private var socketEnd: Connection.Input?
     /// The end of the input. OpenSSL must not be used after an error.
@@ -46,8 +48,8 @@ final class TLSSession {
     /// Size in bytes of the output that reads have caused since the socket last accepted everything.
     private var replyByteCount = 0
     private(set) var writeFailure: NetworkError?
-    /// Memory in bytes that the steps of the handshake have added.
-    private(set) var handshakeByteCount = 0
+    /// Memory in bytes that the steps of the handshake and the reads have added. It is exact until the first write.
+    private(set) var addedByteCount = 0
     /// Memory in bytes of the other side's `VerifiedChain`, which the context keeps until the end.
     private(set) var chainByteCount = 0
 
@@ -95,7 +97,7 @@ final class TLSSession {
         ERR_clear_error()
         turn.readCount = 0
         let balance = martlet_openssl_balance()
-        defer { handshakeByteCount += martlet_openssl_balance() - balance }
+        defer { addedByteCount += martlet_openssl_balance() - balance }
         let outcome = unsafe SSL_do_handshake(ssl)
         socket.flush()
         // A client ignores any number of `HelloRequest`s.
@@ -161,6 +163,7 @@ final class TLSSession {
     /// message in OpenSSL's buffer, which causes the alert `decode error`.
     private func received(_ message: UnsafeMutableRawBufferPointer) {
         turn.messageCount += 1
+        if configuration == nil, unsafe message.first == UInt8(SSL3_MT_CLIENT_HELLO) { hasLateHello = true }
         // OpenSSL reports a message only if it is valid in the current state, so there is at most one with
         // certificates.
         guard unsafe message.first == UInt8(SSL3_MT_CERTIFICATE) else { return }
@@ -200,6 +203,8 @@ final class TLSSession {
     func read(into buffer: UnsafeMutableRawBufferPointer) -> Connection.Input {
         // `SSL_get_error` would report an error that other code has left on this thread.
         if ERR_peek_error() != 0 { ERR_clear_error() }
+        let balance = martlet_openssl_balance()
+        defer { addedByteCount += martlet_openssl_balance() - balance }
         var total = 0
         turn = (0, 0)
         while inputEnd == nil, total < buffer.count, turn.messageCount <= Self.maxMessageCount,
@@ -214,11 +219,10 @@ final class TLSSession {
             guard count > 0 else { break }
             total += Int(count)
         }
-        // OpenSSL allocates the announced length of a handshake message, outside every budget, and keeps it after an
-        // error. Earlier data is dropped, so that the owner closes the connection before it waits in any queue. The
-        // only valid message of a client is a key update of five bytes.
-        if case .client = party, unsafe SSL_in_init(ssl) == 1 {
-            let failure = Connection.Input.failed(writeFailure ?? .tls("tls: incomplete message after the handshake"))
+        // A client's only valid message is a key update of five bytes. OpenSSL keeps the memory of any other, even if
+        // it is incomplete or rejected. Earlier data is dropped, so that the connection does not wait in a queue.
+        if case .client = party, unsafe hasLateHello || SSL_in_init(ssl) == 1 {
+            let failure = Connection.Input.failed(writeFailure ?? .tls("tls: unexpected message after the handshake"))
             inputEnd = failure
             return failure
         }
