@@ -5,7 +5,9 @@ import Testing
 
 @Suite struct ConnectionPortTests {
     @Test(arguments: [false, true]) func onlyALimitedNumberOfTLSSessionsWaitsForTheLoop(isSecure: Bool) throws {
-        let port = GRPCConnectionPort(poller: try Poller(), maxSecureCount: 4)
+        var settings = GRPCServerSettings()
+        settings.maxWaitingSecureCount = 4
+        let port = GRPCConnectionPort(poller: try Poller(), settings: settings)
         let connections = try (0..<3).map { _ in try #require(Connection.pair()).0 }
         for connection in connections {
             connection.origin.isSecure = isSecure

@@ -73,6 +73,24 @@ import Testing
         }
     }
 
+    @Test(arguments: [(false, 32), (true, 2)]) func aFullHeapLetsFewerTLSSessionsWait(isSecure: Bool, count: Int) throws
+    {
+        var settings = HTTPServerSettings()
+        settings.maxConnectionCount = 32
+        settings.ceiling = MemoryCeiling(memoryByteCount: 1000) { 1000 }
+        let poller = try Poller()
+        defer { poller.close() }
+        let server = HTTPServer(settings: settings, on: poller)
+        defer { server.close() }
+        let sink = server.sink(HTTPPort { _, _ in .respond(.notFound) })
+        let pairs = try (0..<40).map { _ in try #require(Connection.pair()) }
+        for (connection, _) in pairs {
+            connection.origin.isSecure = isSecure
+            sink.take(connection, speaking: .http1)
+        }
+        #expect(pairs.count { !$0.0.isClosed } == count)
+    }
+
     @Test(arguments: [false, true]) func onlyALimitedNumberOfConnectionsWaitsForTheThread(isSecure: Bool) throws {
         var settings = HTTPServerSettings()
         settings.maxConnectionCount = 2

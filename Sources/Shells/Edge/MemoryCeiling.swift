@@ -24,8 +24,8 @@ package struct MemoryCeiling: Sendable {
     private let residentByteCount: @Sendable () -> Int
     /// The earliest time of the next measurement, in nanoseconds.
     private var nextMeasurement: UInt64 = 0
-    /// The limit in bytes that the latest measurement has found; `Int.max` before the first one.
-    package private(set) var latestLimit = Int.max
+    /// The share of a budget that the latest measurement permits, from 0 to 1.
+    private var share = 1.0
 
     /// - Parameters:
     ///   - memoryByteCount: The memory limit of the process in bytes.
@@ -52,12 +52,20 @@ package struct MemoryCeiling: Sendable {
     package mutating func limit(budgetByteCount: Int, usedByteCount: Int, now: UInt64) -> Int {
         guard let deadline = deadline(budgetByteCount: budgetByteCount, usedByteCount: usedByteCount), now >= deadline
         else { return budgetByteCount }
+        measure(now: now)
+        return latestLimit(of: budgetByteCount)
+    }
+
+    /// Measures the heap, unless the latest measurement is recent.
+    mutating func measure(now: UInt64) {
+        guard now >= nextMeasurement else { return }
         let (resident, eighth) = (residentByteCount(), memoryByteCount / 8)
         nextMeasurement = now + UInt64(max(Self.leastIntervalNanoseconds, (6 * eighth - resident) / Self.maxGrowthRate))
-        let share = Double(7 * eighth - resident) / Double(max(1, eighth))
-        latestLimit =
-            share >= 1
-            ? budgetByteCount : max(budgetByteCount / Self.maxDivisor, Int(max(0, share) * Double(budgetByteCount)))
-        return latestLimit
+        share = min(1, max(0, Double(7 * eighth - resident) / Double(max(1, eighth))))
+    }
+
+    /// Returns the part of a budget, in any unit, that the latest measurement permits.
+    package func latestLimit(of budget: Int) -> Int {
+        share == 1 ? budget : max(budget / Self.maxDivisor, Int(share * Double(budget)))
     }
 }

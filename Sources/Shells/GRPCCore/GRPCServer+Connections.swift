@@ -183,22 +183,18 @@ package final class GRPCConnectionPort: Sendable {
 
     /// Nil after `close`.
     private let waiting = Mutex<RoundRobinQueue<Arrival>?>(RoundRobinQueue())
-    /// The waiting connections with TLS.
-    private let secure = Mutex(NetworkCounts())
+    private let sessions: WaitingSessions
     private let poller: Poller
-    private let maxSecureCount: Int
 
-    /// - Parameter maxSecureCount: See `GRPCServerSettings.maxWaitingSecureCount`.
-    init(poller: Poller, maxSecureCount: Int) {
+    init(poller: Poller, settings: GRPCServerSettings) {
         self.poller = poller
-        self.maxSecureCount = maxSecureCount
+        sessions = WaitingSessions(maxCount: settings.maxWaitingSecureCount, ceiling: settings.ceiling)
     }
 
     /// Returns false if the connection must be closed.
     private func append(_ arrival: Arrival) -> Bool {
         let origin = arrival.connection.origin
-        if origin.isSecure, !secure.withLock({ $0.add(origin.network, maxTotal: maxSecureCount) }) { return false }
-        return waiting.withLock { $0?.append(arrival, from: origin.network) != nil }
+        return sessions.add(origin) && waiting.withLock { $0?.append(arrival, from: origin.network) != nil }
     }
 
     /// Returns the sink for the connections of a port.
@@ -212,7 +208,7 @@ package final class GRPCConnectionPort: Sendable {
 
     func next() -> Arrival? {
         let arrival = waiting.withLock { $0?.next() }
-        if let origin = arrival?.connection.origin, origin.isSecure { secure.withLock { $0.remove(origin.network) } }
+        if let arrival { sessions.remove(arrival.connection.origin) }
         return arrival
     }
 

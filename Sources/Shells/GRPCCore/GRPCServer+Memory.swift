@@ -57,9 +57,9 @@ extension GRPCServer {
     /// excess at once would stall the loop, because the core needs 50 us for each stream.
     func releasingClosedConnections(_ work: () -> Void) {
         var total: Int { requestByteCount + closedByteCount }
-        let previousTotal = total
+        let (budget, previousTotal) = (settings.maxRequestByteCount, total)
         work()
-        while total > settings.maxRequestByteCount || ceilingByteCount > ceiling.latestLimit,
+        while total > budget || ceilingByteCount > ceiling.latestLimit(of: budget),
             let closed = closedConnections.oldest
         {
             closed.release()

@@ -141,7 +141,7 @@ package final class GRPCServer: CallTransport {
         ceiling = settings.ceiling
         services = ServiceNames(paths: methods.map(\.path) + HealthService.paths)
         filterContext = FilterContext(settings: settings.http2)
-        connectionPort = GRPCConnectionPort(poller: poller, maxSecureCount: settings.maxWaitingSecureCount)
+        connectionPort = GRPCConnectionPort(poller: poller, settings: settings)
         events = CoreEvents(poller: poller)
         entry = CoreEntry()
         guard let queue = unsafe OpaquePointer(martlet_create_callback_queue()),
@@ -203,8 +203,7 @@ package struct GRPCServerSettings: Sendable {
     package var ceiling = MemoryCeiling.unlimited
     /// Receives the address of a connection that is closed for these reasons, and its memory in bytes.
     package var reportEviction: @Sendable (_ address: String, _ byteCount: Int) -> Void = { _, _ in }
-    /// Maximum number of new connections with TLS that wait for the loop, half of them for one network. Each can hold
-    /// 48 KiB, and handshakes can be faster than a busy loop.
+    /// Maximum number of new connections with TLS that wait for the loop (`WaitingSessions`).
     package var maxWaitingSecureCount = 2048
     /// Time in nanoseconds after which a `poll` takes no further requests, so that the owner's work continues.
     package var turnNanoseconds: UInt64 = 2_000_000

@@ -67,11 +67,13 @@ package final class HTTPServer: Sendable {
     private let table: HTTPConnectionTable
     /// The connections that wait for the server's thread.
     private let arrivals = Mutex(NetworkCounts())
+    private let sessions: WaitingSessions
 
     package init(settings: HTTPServerSettings = HTTPServerSettings(), on poller: Poller) {
         self.settings = settings
         turns = NetworkTurns(on: poller)
         table = HTTPConnectionTable(settings)
+        sessions = WaitingSessions(maxCount: 2 * settings.maxConnectionCount, ceiling: settings.ceiling)
     }
 
     // MARK: Connections
@@ -92,10 +94,17 @@ package final class HTTPServer: Sendable {
 
         func take(_ connection: Connection, speaking: ConnectionProtocol) {
             let network = connection.origin.network
-            guard speaking == .http1 || servesHTTP2, server.admit(from: network) else { return connection.close() }
+            guard speaking == .http1 || servesHTTP2, server.sessions.add(connection.origin) else {
+                return connection.close()
+            }
+            guard server.admit(from: network) else {
+                server.sessions.remove(connection.origin)
+                return connection.close()
+            }
             let eventLoop = server.turns.eventLoop(for: network)
             eventLoop.execute {
                 server.arrivals.withLock { $0.remove(network) }
+                server.sessions.remove(connection.origin)
                 guard !server.isStopping.load(ordering: .relaxed) else { return connection.close() }
                 let channel = ConnectionChannel(
                     connection, on: server.turns.poller, eventLoop: eventLoop,
@@ -111,9 +120,9 @@ package final class HTTPServer: Sendable {
         }
     }
 
-    /// Counts a new connection until the server's thread takes it, or returns false. No budget counts its TLS session,
-    /// or the connection that it evicts, whose release waits behind other arrivals. With enough descriptors, one
-    /// network can fill all slots.
+    /// Counts a new connection until the server's thread takes it, or returns false. No budget counts the connection
+    /// that it evicts, whose release waits behind other arrivals. With enough descriptors, one network can fill all
+    /// slots.
     func admit(from network: UInt64) -> Bool {
         let maxCount = maxArrivalCount
         return arrivals.withLock { $0.add(network, maxTotal: maxCount, spareCount: settings.spareArrivalCount) }
