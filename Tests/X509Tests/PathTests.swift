@@ -133,11 +133,20 @@ import Testing
         )
     }
 
-    @Test(arguments: [host("*.etcd"), host("b..c"), uri("urn:a"), uri("a://10.0.0.1"), email("a")])
+    @Test(arguments: [host("*.etcd"), host("b..c"), email("a")])
     func namesThatCouldEvadeConstraints(name: Bytes) throws {
         let names = [Extension.names(name)]
         #expect(try rejection(leaf: names) == nil)
         #expect(try rejection(leaf: names, root: [Extension.constraint(host("a.etcd"), isExcluded: true)]) != nil)
+    }
+
+    /// Active Directory adds such a URI to the certificates of its accounts.
+    @Test(arguments: [uri("urn:a"), uri("tag:microsoft.com,2022-09-14:sid:S-1-5-21-1"), uri("a://10.0.0.1")])
+    func aURIWithoutADomainIsRejectedOnlyByConstraintsOfItsType(name: Bytes) throws {
+        let names = [Extension.names(name)]
+        #expect(try rejection(leaf: names, root: [Extension.constraint(host("a.etcd"), isExcluded: true)]) == nil)
+        #expect(try rejection(leaf: names, root: [Extension.constraint(uri("a.etcd"), isExcluded: true)]) != nil)
+        #expect(try rejection(leaf: names, root: [Extension.constraint(uri("a.etcd"))]) != nil)
     }
 
     @Test func aForbiddenNameIsReported() throws {

@@ -64,8 +64,8 @@ struct NameConstraints {
 
     var count: Int { permitted.count + excluded.count }
 
-    /// Checks the names of a certificate below the authority. Malformed names are rejected even if no constraint has
-    /// their type.
+    /// Checks the names of a certificate below the authority. Malformed host names and email addresses are rejected
+    /// even if no constraint has their type.
     func check(_ names: AlternativeNames) throws(CertificateRejection) {
         for address in names.addresses {
             let isPermitted =
@@ -86,6 +86,8 @@ struct NameConstraints {
     }
 
     private func permits(uriHost: ByteSlice) -> Bool {
+        // etcd 3.6.14 then also accepts URIs without a domain, such as `urn:uuid:...`; 3.7.1 (Go 1.26) rejects them.
+        if permitted.uriDomains.isEmpty, excluded.uriDomains.isEmpty { return true }
         let host = uriHost.prefix { $0 != .colon }
         guard !uriHost.isEmpty, uriHost.count(where: { $0 == .colon }) <= 1, IPAddress(text: host) == nil else {
             return false
