@@ -115,6 +115,13 @@ import Testing
             "cannot listen on TLS for 127.0.0.1:1: KeyFile and CertFile are not presented"
         ),
         (
+            [
+                "--cipher-suites=TLS_RSA_WITH_RC4_128_SHA", "--tls-max-version=TLS1.2", "--cert-file=a", "--key-file=b",
+                "--listen-client-urls=https://127.0.0.1:1", "--advertise-client-urls=https://127.0.0.1:1",
+            ],
+            "--cipher-suites contains no supported cipher suite of TLS 1.2, and TLS 1.3 is disabled"
+        ),
+        (
             ["--auto-tls", "--self-signed-cert-validity=0"],
             "selfSignedCertValidity is invalid,it should be greater than 0"
         ),

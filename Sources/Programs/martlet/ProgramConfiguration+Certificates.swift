@@ -171,6 +171,10 @@ extension ProgramConfiguration {
             }
         }
         guard protocols.cipherSuites.isEmpty else { return }
+        if !protocols.acceptsTLS13, server.clientListenURLs.contains(where: \.isSecure) {
+            throw ConfigurationError(
+                "--cipher-suites contains no supported cipher suite of TLS 1.2, and TLS 1.3 is disabled")
+        }
         protocols.acceptsTLS12 = false
         let effect = protocols.acceptsTLS13 ? "only TLS 1.3 is enabled" : "all TLS handshakes will fail"
         notes.append(Note("--cipher-suites contains no supported cipher suite of TLS 1.2; \(effect)"))
