@@ -9,20 +9,44 @@ import Testing
         let residentByteCount = Atomic(0)
     }
 
-    @Test func aFullHeapLowersTheLimitUntilItShrinks() throws {
-        let process = Process()
-        let ceiling = MemoryCeiling(memoryByteCount: 800) { process.residentByteCount.load(ordering: .relaxed) }
-        let sessions = WaitingSessions(maxCount: 320, ceiling: ceiling)
-        var origin = try #require(Connection.pair()).0.origin
+    private let process = Process()
+    private let sessions: WaitingSessions
+
+    init() {
+        let ceiling = MemoryCeiling(memoryByteCount: 800) { [process] in
+            process.residentByteCount.load(ordering: .relaxed)
+        }
+        sessions = WaitingSessions(maxCount: 320, ceiling: ceiling)
+    }
+
+    private func origin(_ host: String) throws -> ConnectionOrigin {
+        var origin = ConnectionOrigin(try SocketName(host: host, port: 1))
         origin.isSecure = true
+        return origin
+    }
+
+    /// Returns the number of places that a network can take with this resident size.
+    private func fill(from origin: ConnectionOrigin, resident: Int) -> Int {
+        process.residentByteCount.store(resident, ordering: .relaxed)
+        // The next measurement follows after 5 ms.
+        usleep(6000)
+        return (0..<400).count { _ in sessions.add(origin) }
+    }
+
+    @Test func aFullHeapLowersTheLimitUntilItShrinks() throws {
+        let origin = try origin("127.0.0.1")
         let counts = [0, 650, 790, 0].map { resident in
-            process.residentByteCount.store(resident, ordering: .relaxed)
-            // The next measurement follows after 5 ms.
-            usleep(6000)
-            let count = (0..<400).count { _ in sessions.add(origin) }
+            let count = fill(from: origin, resident: resident)
             for _ in 0..<count { sessions.remove(origin) }
             return count
         }
-        #expect(counts == [160, 80, 10, 160], "one network has half of the places")
+        #expect(counts == [160, 80, 40, 160], "one network has half of the places")
+    }
+
+    @Test func aFloodAboveTheLoweredLimitLeavesPlacesForOthers() throws {
+        let (flood, other) = (try origin("127.0.0.1"), try origin("127.0.0.2"))
+        #expect(fill(from: flood, resident: 0) == 160)
+        #expect(fill(from: flood, resident: 790) == 0)
+        #expect(fill(from: other, resident: 790) == 8)
     }
 }

@@ -73,7 +73,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [(false, 32), (true, 2)]) func aFullHeapLetsFewerTLSSessionsWait(isSecure: Bool, count: Int) throws
+    @Test(arguments: [(false, 32), (true, 8)]) func aFullHeapLetsFewerTLSSessionsWait(isSecure: Bool, count: Int) throws
     {
         var settings = HTTPServerSettings()
         settings.maxConnectionCount = 32
