@@ -187,6 +187,16 @@ import Testing
         #expect(configuration.notes.contains { $0.message.hasSuffix("all TLS handshakes will fail") })
     }
 
+    @Test(arguments: [("https", "http", true), ("http", "https", false)])
+    func onlyAURLForHTTPNeedsAUsableCipherSuite(grpcScheme: String, httpScheme: String, starts: Bool) {
+        let arguments = [
+            "--cipher-suites=TLS_AES_128_GCM_SHA256", "--tls-max-version=TLS1.2", "--cert-file=a", "--key-file=b",
+            "--listen-client-urls=\(grpcScheme)://127.0.0.1:1", "--advertise-client-urls=\(grpcScheme)://127.0.0.1:1",
+            "--listen-client-http-urls=\(httpScheme)://127.0.0.1:2",
+        ]
+        #expect(((try? configuration(arguments)) != nil) == starts)
+    }
+
     /// The scheme of the first endpoint decides whether TLS is used. Without a scheme, the flags do.
     @Test(arguments: [
         (["--discovery-endpoints=http://a:1", "--discovery-insecure-transport=false"], false),

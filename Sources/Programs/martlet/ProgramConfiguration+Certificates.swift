@@ -171,7 +171,9 @@ extension ProgramConfiguration {
             }
         }
         guard protocols.cipherSuites.isEmpty else { return }
-        if !protocols.acceptsTLS13, server.clientListenURLs.contains(where: \.isSecure) {
+        // etcd 3.6.14 exits only if its HTTP server needs a suite for HTTP/2.
+        let httpURLs = server.httpListenURLs.isEmpty ? server.clientListenURLs : server.httpListenURLs
+        if !protocols.acceptsTLS13, httpURLs.contains(where: \.isSecure) {
             throw ConfigurationError(
                 "--cipher-suites contains no supported cipher suite of TLS 1.2, and TLS 1.3 is disabled")
         }
