@@ -44,9 +44,10 @@ import Testing
     }
 
     @Test func aFloodAboveTheLoweredLimitLeavesPlacesForOthers() throws {
-        let (flood, other) = (try origin("127.0.0.1"), try origin("127.0.0.2"))
+        let flood = try origin("127.0.0.1")
         #expect(fill(from: flood, resident: 0) == 160)
         #expect(fill(from: flood, resident: 790) == 0)
-        #expect(fill(from: other, resident: 790) == 8)
+        let counts = try (2...11).map { fill(from: try origin("127.0.0.\($0)"), resident: 790) }
+        #expect(counts == Array(repeating: 8, count: 10))
     }
 }

@@ -8,6 +8,8 @@ package struct NetworkCounts: Sendable {
     /// The number of networks with a place.
     package var networkCount: Int { counts.count }
 
+    func count(of network: UInt64) -> Int { counts[network] ?? 0 }
+
     /// Takes a place if the network has fewer places than are free (dynamic threshold; Choudhury and Hahne, 1998).
     /// Returns false otherwise.
     ///

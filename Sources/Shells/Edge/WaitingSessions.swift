@@ -4,26 +4,19 @@ internal import Synchronization
 ///
 /// Handshakes can be faster than a busy server, and each session can hold 60 KiB. Any thread may use this type.
 package final class WaitingSessions: Sendable {
-    private struct State {
-        var counts = NetworkCounts()
-        var ceiling: MemoryCeiling
-        /// The current number of places.
-        var limit: Int
-    }
-
-    /// Number of places that stay free when the limit falls. Otherwise, no network would find a place until a flood has
-    /// left the queue.
-    private static let spareCount = 16
+    /// Number of places that a network can take regardless of the ceiling. When the limit falls, a flood can already
+    /// exceed it, and would exclude all others until it has left the queue.
+    private static let exemptCount = 8
 
     private let maxCount: Int
-    private let state: Mutex<State>
+    private let state: Mutex<(counts: NetworkCounts, ceiling: MemoryCeiling)>
 
     /// - Parameters:
     ///   - maxCount: Maximum number of waiting connections, half of them for one network.
     ///   - ceiling: Lowers this number to a quarter while the process approaches its memory limit.
     package init(maxCount: Int, ceiling: MemoryCeiling) {
         self.maxCount = maxCount
-        state = Mutex(State(ceiling: ceiling, limit: maxCount))
+        state = Mutex((NetworkCounts(), ceiling))
     }
 
     /// Counts a connection until `remove` if it has TLS. Returns false if it must be closed instead.
@@ -31,9 +24,9 @@ package final class WaitingSessions: Sendable {
         guard origin.isSecure else { return true }
         return state.withLock { state in
             state.ceiling.measure(now: Poller.time())
-            let target = max(maxCount / 4, state.ceiling.latestLimit(of: maxCount))
-            state.limit = max(target, min(state.limit, state.counts.total + Self.spareCount))
-            return state.counts.add(origin.network, maxTotal: state.limit)
+            let isExempt = state.counts.count(of: origin.network) < Self.exemptCount
+            let limit = isExempt ? maxCount : max(maxCount / 4, state.ceiling.latestLimit(of: maxCount))
+            return state.counts.add(origin.network, maxTotal: limit)
         }
     }
 
