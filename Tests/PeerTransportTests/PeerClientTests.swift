@@ -148,11 +148,9 @@ import Testing
 
     @Test func concurrentRequestsUseSeparateConnections() throws {
         for number: UInt64 in 1...6 { send(number) }
-        let connections = try (1...6).map { _ in try #require(listener.accept()) }
-        for connection in connections {
-            #expect(connection.message() != nil)
-            respond(connection)
-        }
+        // After an earlier response, a request could use that connection instead of its own.
+        let connections = try (1...6).map { _ in try busyConnection(of: listener) }
+        for connection in connections { respond(connection) }
         for number: UInt64 in 1...6 { #expect(hasResponse(number)) }
         let kept = connections.count { !$0.isClosed(withinMilliseconds: 100) }
         #expect(kept == 4)
