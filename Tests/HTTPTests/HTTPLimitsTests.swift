@@ -131,13 +131,40 @@ import Testing
         withExtendedLifetime(clients) { poller.close() }
     }
 
-    @Test func aFloodOfConnectionsLeavesRoomForAnotherNetwork() throws {
+    /// Passes a connection with TLS from a network to a server whose poller does not run.
+    private func connect(to server: HTTPServer, from network: Int) throws -> Connection {
+        let name = try SocketName(host: "127.0.\(network / 256).\(network % 256)", port: 1)
+        // Thousands of descriptors could exhaust those of the other tests.
+        let connection = Connection(-1, origin: ConnectionOrigin(name))
+        connection.origin.isSecure = true
+        server.sink(HTTPPort { _, _ in .respond(.notFound) }).take(connection, speaking: .http1)
+        return connection
+    }
+
+    private func withWaitingConnections(
+        _ settings: HTTPServerSettings, count: Int, networkCount: Int, _ body: (HTTPServer) throws -> Void
+    ) throws {
+        let poller = try Poller()
+        defer { poller.close() }
+        let server = HTTPServer(settings: settings, on: poller)
+        defer { server.close() }
+        for number in 0..<count { _ = try connect(to: server, from: number % networkCount) }
+        try body(server)
+    }
+
+    @Test func aFloodOfConnectionsYieldsToOtherNetworks() throws {
         var settings = HTTPServerSettings()
         settings.maxConnectionCount = 8
-        let server = HTTPServer(settings: settings, on: try Poller())
-        let counts = [1, 2].map { network in (0..<100).count { _ in server.admit(from: network) } }
-        #expect(counts == [8, 4])
-        #expect((3...100).count { server.admit(from: $0) } == 4, "many networks do not exceed the limit")
+        let poller = try Poller()
+        let server = HTTPServer(settings: settings, on: poller)
+        let flood = try (0..<20).map { _ in try connect(to: server, from: 1) }
+        #expect(flood.count { !$0.isClosed } == 8)
+        let others = try (2...20).map { try connect(to: server, from: $0) }
+        #expect(flood.count { !$0.isClosed } == 1)
+        #expect(others.map(\.isClosed) == (2...20).map { $0 > 16 }, "many networks do not exceed the limit")
+        server.close()
+        poller.close()
+        #expect((flood + others).count { !$0.isClosed } == 0)
     }
 
     /// The server handles two requests in the time in which its acceptor could accept sixteen. It lacks either slots or
@@ -172,14 +199,26 @@ import Testing
     }
 
     /// Their connections can wait long behind costly requests, and each probe would wait behind them in the backlog.
-    @Test(arguments: [(1024, 60), (16384, 700), (1 << 20, 700)] as [(Int32, UInt64)])
-    func aFloodThatLeavesRoomDoesNotCongestTheServerOfProbes(limit: Int32, networkCount: UInt64) throws {
+    @Test(arguments: [(1024, 60), (16384, 700), (1 << 20, 700)] as [(Int32, Int)])
+    func aFloodThatLeavesRoomDoesNotCongestTheServerOfProbes(limit: Int32, networkCount: Int) throws {
         var settings = HTTPServerSettings()
         settings.maxConnectionCount = 1024
         settings = settings.limited(by: try DescriptorBudget(.probes, limit: limit))
-        let server = HTTPServer(settings: settings, on: try Poller())
-        for number in 0..<10 * networkCount { _ = server.admit(from: number % networkCount) }
-        #expect(!server.isCongested && server.admit(from: .max))
+        try withWaitingConnections(settings, count: 10 * networkCount, networkCount: networkCount) { server in
+            #expect(!server.isCongested)
+            let probe = try connect(to: server, from: networkCount)
+            #expect(!probe.isClosed)
+        }
+    }
+
+    /// Near the memory limit, 32 of 128 connections may wait, and 8 can arrive after the congestion.
+    @Test(arguments: [24, 25]) func theCongestionFollowsTheCeiling(networkCount: Int) throws {
+        var settings = HTTPServerSettings()
+        (settings.maxConnectionCount, settings.lateArrivalCount) = (64, 8)
+        settings.ceiling = MemoryCeiling(memoryByteCount: 800) { 790 }
+        try withWaitingConnections(settings, count: networkCount, networkCount: networkCount) { server in
+            #expect(server.isCongested == (networkCount > 24))
+        }
     }
 
     @Test func aRequestAfterAMalformedOneIsIgnored() throws {

@@ -24,10 +24,12 @@ package struct EvictionOrder<Element> {
 
     /// The next connection to evict. Its network has more than half as many connections as any other, unless all have
     /// few.
-    package var first: Element? { crowds.last?.oldest.flatMap { networks[$0]?.oldest } ?? oldest }
+    package var first: Element? { crowds.last?.oldest.flatMap(oldest(of:)) ?? oldest }
 
     /// The oldest connection of any network.
     package var oldest: Element? { all.oldest?.element }
+
+    func oldest(of network: UInt64) -> Element? { networks[network]?.oldest }
 
     /// Adds a connection. It replaces an earlier connection with the same number.
     ///
@@ -92,3 +94,6 @@ package struct ArrivalOrder<Element> {
         return removed.element
     }
 }
+
+extension EvictionOrder: Sendable where Element: Sendable {}
+extension ArrivalOrder: Sendable where Element: Sendable {}

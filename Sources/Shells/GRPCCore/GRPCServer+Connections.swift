@@ -177,24 +177,46 @@ package final class GRPCConnectionPort: Sendable {
         func take(_ connection: Connection, speaking: ConnectionProtocol) {
             // On a port without TLS, etcd treats every request with HTTP/2 as a call.
             let arrival = Arrival(connection: connection, httpServer: connection.origin.isSecure ? httpServer : nil)
-            if port.append(arrival) { port.poller.wake() } else { connection.close() }
+            switch port.append(arrival) {
+            case .added: port.poller.wake()
+            case .replaced(let other): other.connection.close()
+            case .rejected: connection.close()
+            }
+        }
+    }
+
+    /// The two kinds of connections, which take turns. Without TLS, a waiting connection needs only a descriptor. It
+    /// has no limit here, and must therefore not make room for a TLS session.
+    private struct Queues {
+        var plain = WaitingConnections<Arrival>(maxCount: .max, ceiling: .unlimited)
+        var secure: WaitingConnections<Arrival>
+        var prefersSecure = false
+
+        var isEmpty: Bool { plain.isEmpty && secure.isEmpty }
+
+        mutating func append(_ arrival: Arrival, now: UInt64) -> WaitingConnections<Arrival>.Outcome {
+            let origin = arrival.connection.origin
+            return origin.isSecure
+                ? secure.append(arrival, from: origin.network, isSecure: true, now: now)
+                : plain.append(arrival, from: origin.network, isSecure: false, now: now)
+        }
+
+        mutating func next() -> Arrival? {
+            prefersSecure.toggle()
+            return prefersSecure ? secure.next() ?? plain.next() : plain.next() ?? secure.next()
         }
     }
 
     /// Nil after `close`.
-    private let waiting = Mutex<RoundRobinQueue<Arrival>?>(RoundRobinQueue())
-    private let sessions: WaitingSessions
+    private let queues: Mutex<Queues?>
+    /// Whether the queues have a connection. Each poll reads it without the lock.
+    private let hasArrivals = Atomic(false)
     private let poller: Poller
 
     init(poller: Poller, settings: GRPCServerSettings) {
         self.poller = poller
-        sessions = WaitingSessions(maxCount: settings.maxWaitingSecureCount, ceiling: settings.ceiling)
-    }
-
-    /// Returns false if the connection must be closed.
-    private func append(_ arrival: Arrival) -> Bool {
-        let origin = arrival.connection.origin
-        return sessions.add(origin) && waiting.withLock { $0?.append(arrival, from: origin.network) != nil }
+        queues = Mutex(
+            Queues(secure: WaitingConnections(maxCount: settings.maxWaitingSecureCount, ceiling: settings.ceiling)))
     }
 
     /// Returns the sink for the connections of a port.
@@ -204,13 +226,23 @@ package final class GRPCConnectionPort: Sendable {
         Sink(port: self, httpServer: httpServer)
     }
 
-    var isEmpty: Bool { waiting.withLock { $0?.isEmpty != false } }
+    var isEmpty: Bool { !hasArrivals.load(ordering: .acquiring) }
 
-    func next() -> Arrival? {
-        let arrival = waiting.withLock { $0?.next() }
-        if let arrival { sessions.remove(arrival.connection.origin) }
-        return arrival
+    private func append(_ arrival: Arrival) -> WaitingConnections<Arrival>.Outcome {
+        changingQueues { $0?.append(arrival, now: Poller.time()) ?? .rejected }
     }
 
-    func close() { withExtendedLifetime(waiting.withLock { $0.take() }) {} }
+    func next() -> Arrival? { isEmpty ? nil : changingQueues { $0?.next() } }
+
+    func close() {
+        var remaining = changingQueues { $0.take() }
+        while let arrival = remaining?.next() { arrival.connection.close() }
+    }
+
+    private func changingQueues<Value: Sendable>(_ change: (inout Queues?) -> Value) -> Value {
+        queues.withLock { queues in
+            defer { hasArrivals.store(queues?.isEmpty == false, ordering: .releasing) }
+            return change(&queues)
+        }
+    }
 }

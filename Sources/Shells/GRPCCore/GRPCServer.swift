@@ -203,7 +203,7 @@ package struct GRPCServerSettings: Sendable {
     package var ceiling = MemoryCeiling.unlimited
     /// Receives the address of a connection that is closed for these reasons, and its memory in bytes.
     package var reportEviction: @Sendable (_ address: String, _ byteCount: Int) -> Void = { _, _ in }
-    /// Maximum number of new connections with TLS that wait for the loop (`WaitingSessions`).
+    /// Maximum number of new connections with TLS that wait for the loop (`WaitingConnections`).
     package var maxWaitingSecureCount = 2048
     /// Time in nanoseconds after which a `poll` takes no further requests, so that the owner's work continues.
     package var turnNanoseconds: UInt64 = 2_000_000

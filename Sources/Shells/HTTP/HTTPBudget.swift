@@ -266,7 +266,7 @@ struct HTTPBudget {
 
 extension [UInt64: Int] {
     /// Changes a network's count, and removes it at 0.
-    fileprivate mutating func add(_ count: Int, to network: UInt64) {
+    mutating func add(_ count: Int, to network: UInt64) {
         let total = self[network, default: 0] + count
         self[network] = total == 0 ? nil : total
     }

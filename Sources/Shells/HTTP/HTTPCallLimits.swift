@@ -6,22 +6,33 @@ internal import Synchronization
 
 /// Limits the number of calls of one kind, so that a flood of slow requests leaves slots for other requests.
 ///
-/// A call keeps its place until its connection has the response.
+/// A network can add a call while it has fewer than are free (dynamic threshold; Choudhury and Hahne, 1998). A call
+/// keeps its place until its connection has the response.
 package final class HTTPCallLimit: Sendable {
     private let maxCount: Int
-    private let used = Mutex(NetworkCounts())
+    /// The number of all calls, and of the calls of each network with any.
+    private let counts = Mutex((all: 0, networks: [UInt64: Int]()))
 
     package init(maxCount: Int) { self.maxCount = maxCount }
 
     /// Returns the call to handle. If there is no place, it responds with the status 503 and returns nil.
     package func admit(_ call: HTTPCall, from network: UInt64) -> HTTPCall? {
-        guard used.withLock({ $0.add(network, maxTotal: maxCount) }) else {
+        let isAdmitted = counts.withLock { counts in
+            guard counts.networks[network, default: 0] < maxCount - counts.all else { return false }
+            counts.all += 1
+            counts.networks.add(1, to: network)
+            return true
+        }
+        guard isAdmitted else {
             call.respond(.tooManyRequests)
             return nil
         }
         return HTTPCall(call.request, hasVerifiedClient: call.hasVerifiedClient) { [self] make in
             call.respond { [self] in
-                used.withLock { $0.remove(network) }
+                counts.withLock { counts in
+                    counts.all -= 1
+                    counts.networks.add(-1, to: network)
+                }
                 return make()
             }
         }

@@ -19,9 +19,9 @@ package struct HTTPServerSettings: Sendable {
     package var maxConnectionCount = 4096
     /// Maximum number of open connections together with the new ones that wait for the server's thread.
     package var maxOwnedCount = Int.max
-    /// Number of places for waiting connections that only networks without one may take. With 0, the server is
-    /// never congested (`ConnectionSink.isCongested`), and closes the connections that it cannot queue.
-    package var spareArrivalCount = 0
+    /// Number of connections that can still arrive after the server has become congested
+    /// (`ConnectionSink.isCongested`). With 0, it is never congested, and closes the connections that it cannot queue.
+    package var lateArrivalCount = 0
     /// Maximum number of concurrent streams of a connection with HTTP/2, unless `HTTP2Filter` limits them. The default
     /// is Go's.
     package var maxStreamCount: UInt32 = 250
@@ -48,7 +48,7 @@ package struct HTTPServerSettings: Sendable {
         var settings = self
         settings.maxConnectionCount = min(maxConnectionCount, budget.maxKeptCount)
         settings.maxOwnedCount = budget.maxOwnedCount
-        settings.spareArrivalCount = budget.lateCount
+        settings.lateArrivalCount = budget.lateCount
         return settings
     }
 }
@@ -65,15 +65,15 @@ package final class HTTPServer: Sendable {
     private let settings: HTTPServerSettings
     let turns: NetworkTurns
     private let table: HTTPConnectionTable
-    /// The connections that wait for the server's thread.
-    private let arrivals = Mutex(NetworkCounts())
-    private let sessions: WaitingSessions
+    /// The connections that wait for the server's thread. A network has at least as many tasks that take one.
+    private let arrivals: Mutex<WaitingConnections<Arrival>>
 
     package init(settings: HTTPServerSettings = HTTPServerSettings(), on poller: Poller) {
         self.settings = settings
         turns = NetworkTurns(on: poller)
         table = HTTPConnectionTable(settings)
-        sessions = WaitingSessions(maxCount: 2 * settings.maxConnectionCount, ceiling: settings.ceiling)
+        // With enough descriptors, one network can fill all slots.
+        arrivals = Mutex(WaitingConnections(maxCount: 2 * settings.maxConnectionCount, ceiling: settings.ceiling))
     }
 
     // MARK: Connections
@@ -93,51 +93,60 @@ package final class HTTPServer: Sendable {
         var isCongested: Bool { server.isCongested }
 
         func take(_ connection: Connection, speaking: ConnectionProtocol) {
-            let network = connection.origin.network
-            guard speaking == .http1 || servesHTTP2, server.sessions.add(connection.origin) else {
-                return connection.close()
-            }
-            guard server.admit(from: network) else {
-                server.sessions.remove(connection.origin)
-                return connection.close()
-            }
-            let eventLoop = server.turns.eventLoop(for: network)
-            eventLoop.execute {
-                server.arrivals.withLock { $0.remove(network) }
-                server.sessions.remove(connection.origin)
-                guard !server.isStopping.load(ordering: .relaxed) else { return connection.close() }
-                let channel = ConnectionChannel(
-                    connection, on: server.turns.poller, eventLoop: eventLoop,
-                    readByteCount: speaking == .http1 ? server.settings.readByteCount : HTTP2.defaultFrameByteCount,
-                    maxUnsentByteCount: server.settings.maxUnsentByteCount, allowsHalfClosure: true)
-                // The channel closes itself after an error.
-                try? channel.activate {
-                    try server.addHandlers(to: $0, speaking: speaking, from: network, port)
-                }
-                // Until the network's next turn, a flood could replace all slots that seem to wait for a request.
-                channel.takeTurn()
-            }
+            guard speaking == .http1 || servesHTTP2 else { return connection.close() }
+            server.append(Arrival(connection: connection, speaking: speaking, port: port))
         }
     }
 
-    /// Counts a new connection until the server's thread takes it, or returns false. No budget counts the connection
-    /// that it evicts, whose release waits behind other arrivals. With enough descriptors, one network can fill all
-    /// slots.
-    func admit(from network: UInt64) -> Bool {
-        let maxCount = maxArrivalCount
-        return arrivals.withLock { $0.add(network, maxTotal: maxCount, spareCount: settings.spareArrivalCount) }
+    private struct Arrival {
+        let connection: Connection
+        let speaking: ConnectionProtocol
+        let port: HTTPPort
     }
 
-    private var maxArrivalCount: Int {
-        min(2 * settings.maxConnectionCount, settings.maxOwnedCount - table.connectionCount)
+    /// The descriptors for waiting connections. One network leaves half of them, because no budget counts the
+    /// connections that its arrivals evict, whose release waits behind its other arrivals.
+    private var freeDescriptorCount: Int { settings.maxOwnedCount - table.connectionCount }
+
+    private func append(_ arrival: Arrival) {
+        let (origin, limit) = (arrival.connection.origin, freeDescriptorCount)
+        let network = origin.network
+        let outcome = arrivals.withLock {
+            $0.append(arrival, from: network, isSecure: origin.isSecure, ownerLimit: limit, now: Poller.time())
+        }
+        switch outcome {
+        case .added: break
+        case .replaced(let other): other.connection.close()
+        case .rejected: return arrival.connection.close()
+        }
+        let eventLoop = turns.eventLoop(for: network)
+        eventLoop.execute { [self] in
+            if let next = arrivals.withLock({ $0.next(of: network) }) { open(next, on: eventLoop) }
+        }
     }
 
-    /// Whether small networks could soon find no place, or no slot: a response waits behind the first requests of all
-    /// other networks, and keeps its slot meanwhile. An earlier congestion would let a smaller flood delay all probes.
+    private func open(_ arrival: Arrival, on eventLoop: any EventLoop) {
+        let (connection, speaking) = (arrival.connection, arrival.speaking)
+        guard !isStopping.load(ordering: .relaxed) else { return connection.close() }
+        let channel = ConnectionChannel(
+            connection, on: turns.poller, eventLoop: eventLoop,
+            readByteCount: speaking == .http1 ? settings.readByteCount : HTTP2.defaultFrameByteCount,
+            maxUnsentByteCount: settings.maxUnsentByteCount, allowsHalfClosure: true)
+        // The channel closes itself after an error.
+        try? channel.activate {
+            try addHandlers(to: $0, speaking: speaking, from: connection.origin.network, arrival.port)
+        }
+        // Until the network's next turn, a flood could replace all slots that seem to wait for a request.
+        channel.takeTurn()
+    }
+
+    /// Whether further networks could soon be rejected, or find no slot: a response waits behind the first requests of
+    /// all other networks, and keeps its slot meanwhile. An earlier congestion would let a smaller flood delay all
+    /// probes.
     var isCongested: Bool {
-        let (count, networkCount) = arrivals.withLock { ($0.total, $0.networkCount) }
-        guard settings.spareArrivalCount > 0, count > 0 else { return false }
-        return maxArrivalCount - count < settings.spareArrivalCount
+        let (limit, networkCount) = arrivals.withLock { ($0.secureLimit, $0.networkCount) }
+        guard settings.lateArrivalCount > 0, networkCount > 0 else { return false }
+        return networkCount + settings.lateArrivalCount > min(limit, freeDescriptorCount)
             || networkCount > settings.maxConnectionCount / 4 * 3
     }
 
