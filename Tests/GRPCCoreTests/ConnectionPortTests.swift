@@ -60,4 +60,19 @@ import Testing
         #expect((earlier + later).count(where: \.isClosed) == 4)
         #expect(port.isEmpty && port.next() == nil)
     }
+
+    /// A stranger can make each turn take this long.
+    @Test func aSlowTurnDoesNotLowerTheRateOfNewConnections() throws {
+        let server = try GRPCServer(methods: TestMethod.methods, settings: .init())
+        defer { server.close() }
+        let handler = TestHandler(server: server, seen: Mutexed(Seen()))
+        handler.openMicroseconds = 50_000
+        let (slow, client) = try #require(Connection.pair())
+        client.write(Frames.preface + Frames.settings + Frames.headers(path: TestMethod.stream.path, stream: 1))
+        server.connectionPort.sink().take(slow, speaking: .http2)
+        while handler.seen.value.opened.isEmpty { server.poll(handler, timeoutNanoseconds: 1_000_000) }
+        _ = try connect(to: server.connectionPort, from: 1, count: 100, isSecure: false)
+        server.poll(handler, timeoutNanoseconds: 0)
+        withExtendedLifetime(client) { #expect(server.connectionPort.isEmpty) }
+    }
 }

@@ -56,6 +56,8 @@ final class TestHandler: CallHandler {
     let seen: Mutexed<Seen>
     /// The time that the end of a call takes.
     var endMicroseconds: UInt32 = 0
+    /// The time that the opening of a stream takes.
+    var openMicroseconds: UInt32 = 0
     private var held: [CallID: Bytes] = [:]
     private var remaining: [CallID: Int] = [:]
     private var queued: [CallID: [Bytes]] = [:]
@@ -122,6 +124,7 @@ final class TestHandler: CallHandler {
     static let block = Bytes(repeating: 7, count: 65535)
 
     func streamOpened(_ call: CallID, method: MethodIndex) {
+        if openMicroseconds > 0 { usleep(openMicroseconds) }
         seen.update {
             $0.opened.append(call)
             $0.lastMethod = TestMethod(rawValue: method.rawValue)

@@ -7,9 +7,12 @@ internal import Synchronization
 /// The connections of a server take turns. A turn is one batch of input and one chunk of output, including the requests
 /// and the messages of streams that the batch contains. The real time of these turns, not an estimate, limits a poll.
 extension GRPCServer {
-    /// Maximum number of new connections per poll. Clients that reconnect again and again wait behind each other in the
-    /// port's queue, and not in front of established connections.
-    private static let maxConnectionsPerPoll = 4
+    /// Time in nanoseconds that the turns of a poll must take for each new connection of the next poll. Clients that
+    /// reconnect again and again thus wait behind each other in the port's queue, and not in front of established
+    /// connections. A fixed number per poll would let slow turns fill that queue.
+    private static let nanosecondsPerConnection: UInt64 = 500_000
+    /// The limits for this number of new connections.
+    private static let connectionsPerPoll: ClosedRange<UInt64> = 4...256
     /// Maximum number of reads per turn: one message and the end of input for each of 64 new streams.
     private static let maxMessagesPerTurn = 128
     /// Time in nanoseconds that the messages of a connection may take between two of its turns.
@@ -28,7 +31,8 @@ extension GRPCServer {
     private var permitsInput: Bool { owedCompletionCount <= Self.maxOwedCompletionCount && !events.hasRequests }
 
     func admitConnections() {
-        for _ in 0..<Self.maxConnectionsPerPoll {
+        let (count, limits) = (servingNanoseconds / Self.nanosecondsPerConnection, Self.connectionsPerPoll)
+        for _ in 0..<min(max(count, limits.lowerBound), limits.upperBound) {
             guard let arrival = connectionPort.next() else { return }
             releasingClosedConnections { add(arrival.connection, httpServer: arrival.httpServer) }
         }
@@ -52,6 +56,8 @@ extension GRPCServer {
 
     /// Serves waiting connections until the poll's time limit. Returns the number of completions.
     func serveConnections<Handler: CallHandler>(_ handler: Handler) -> Int {
+        let start = turnStart
+        defer { servingNanoseconds = martlet_monotonic_now() - start }
         var completions = deliverEarlyMessages(handler)
         // These requests are left from the latest turn.
         if events.hasRequests { chargingTime { completions += deliverRequests(handler) } }

@@ -125,6 +125,8 @@ package final class GRPCServer: CallTransport {
     var owedCompletionCount = 0
     /// Start of the current poll's work after its wait, in nanoseconds on CLOCK_MONOTONIC.
     var turnStart: UInt64 = 0
+    /// Time in nanoseconds that the latest poll has spent on connections.
+    var servingNanoseconds: UInt64 = 0
     /// Batches that start together.
     var gatheredBatches: [GatheredBatch] = []
     /// Number of slots whose message is `unassigned`.
