@@ -85,8 +85,7 @@ extension MVCCStore {
         guard revision <= 0 || revision >= compactedRevision else { throw .etcd(.compacted) }
     }
 
-    /// Executes a range that reads the record of one key. This is the most frequent read, and a cursor would add two
-    /// thirds to its cost.
+    /// Executes a range that reads the record of one key. This is the most frequent read, and it needs no cursor.
     ///
     /// - Returns: The response, whose body is empty if the key does not exist; nil for any other range.
     /// - Throws: `FutureRev` or `Compacted`.
@@ -94,7 +93,8 @@ extension MVCCStore {
         guard request.rangeEnd.isEmpty, !request.countOnly, !request.keysOnly, !request.hasFilter else { return nil }
         try beginRange(at: request.revision, current: currentRevision)
         var body = Bytes()
-        if let change = index.find(request.key)?.live(at: request.revision <= 0 ? currentRevision : request.revision) {
+        let isCurrent = request.revision <= 0 || Canary.lookUpsIgnoreRevision.isChosen
+        if let change = index.find(request.key)?.live(at: isCurrent ? currentRevision : request.revision) {
             try withRecord(change) { record in
                 body.reserveCapacity(record.byteCount + RangeCursor.framingByteCount)
                 body.appendField(2, contentByteCount: record.byteCount)

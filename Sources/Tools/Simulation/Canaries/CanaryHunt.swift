@@ -107,6 +107,7 @@ package struct CanaryHunt: Sendable {
         case .deletionLostAtCompaction: Self(.member, 40, "compactions=40,watches=8,deletes=60")
         case .readIndexWithoutQuorum: Self(.cluster, 80, readsAtIsolatedLeaders)
         case .readIndexBeforeOwnEntry, .handoverRepeatsProposals: Self(.cluster, 20, manyTransfers)
+        case .lookUpsIgnoreRevision: Self(.cluster, 10)
         case .readIndexNumberReused: Self(.cluster, 20, manyDuplicates)
         case .readsAreNotConfirmed, .usageKeepsReplacedRecords, .applyDependsOnRequester: Self(.cluster, 10)
         case .replacedRequestsApplied: Self(.cluster, 10, "members=3,requests=600,faults.isolate-leader=100")
