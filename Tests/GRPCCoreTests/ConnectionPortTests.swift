@@ -63,7 +63,9 @@ import Testing
 
     /// A stranger can make each turn take this long.
     @Test func aSlowTurnDoesNotLowerTheRateOfNewConnections() throws {
-        let server = try GRPCServer(methods: TestMethod.methods, settings: .init())
+        var settings = GRPCServerSettings()
+        settings.turnNanoseconds = 0
+        let server = try GRPCServer(methods: TestMethod.methods, settings: settings)
         defer { server.close() }
         let handler = TestHandler(server: server, seen: Mutexed(Seen()))
         handler.openMicroseconds = 50_000
@@ -74,5 +76,18 @@ import Testing
         _ = try connect(to: server.connectionPort, from: 1, count: 100, isSecure: false)
         server.poll(handler, timeoutNanoseconds: 0)
         withExtendedLifetime(client) { #expect(server.connectionPort.isEmpty) }
+    }
+
+    /// Slow work of the owner can make polls rare.
+    @Test(arguments: [(0, 4), (3600, 20)] as [(UInt64, Int)])
+    func newConnectionsUseTheRestOfAPoll(turnSeconds: UInt64, count: Int) throws {
+        var settings = GRPCServerSettings()
+        settings.turnNanoseconds = turnSeconds * second
+        let server = try GRPCServer(methods: TestMethod.methods, settings: settings)
+        defer { server.close() }
+        _ = try connect(to: server.connectionPort, from: 1, count: 20, isSecure: false)
+        server.servingNanoseconds = 0
+        server.poll(TestHandler(server: server, seen: Mutexed(Seen())), timeoutNanoseconds: 0)
+        #expect((0..<20).count { _ in server.connectionPort.next() == nil } == count)
     }
 }

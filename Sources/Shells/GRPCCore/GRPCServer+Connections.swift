@@ -33,9 +33,15 @@ extension GRPCServer {
     func admitConnections() {
         let (count, limits) = (servingNanoseconds / Self.nanosecondsPerConnection, Self.connectionsPerPoll)
         for _ in 0..<min(max(count, limits.lowerBound), limits.upperBound) {
-            guard let arrival = connectionPort.next() else { return }
-            releasingClosedConnections { add(arrival.connection, httpServer: arrival.httpServer) }
+            guard admitConnection() else { return }
         }
+    }
+
+    /// Returns false if no new connection waits.
+    private func admitConnection() -> Bool {
+        guard let arrival = connectionPort.next() else { return false }
+        releasingClosedConnections { add(arrival.connection, httpServer: arrival.httpServer) }
+        return true
     }
 
     @discardableResult
@@ -55,15 +61,18 @@ extension GRPCServer {
     }
 
     /// Serves waiting connections until the poll's time limit. Returns the number of completions.
+    ///
+    /// If time is left, a new connection joins for each further turn. Slow work of the owner can make polls rare.
     func serveConnections<Handler: CallHandler>(_ handler: Handler) -> Int {
-        let start = turnStart
+        let start = martlet_monotonic_now()
         defer { servingNanoseconds = martlet_monotonic_now() - start }
         var completions = deliverEarlyMessages(handler)
         // These requests are left from the latest turn.
         if events.hasRequests { chargingTime { completions += deliverRequests(handler) } }
         limitMemory()
-        for _ in 0..<turns.count {
-            guard permitsInput, let connection = turns.next() else { break }
+        var waitingCount = turns.count
+        while permitsInput, waitingCount > 0 || admitConnection(), let connection = turns.next() {
+            waitingCount -= 1
             connection.isQueued = false
             turns.charge(nanoseconds: exchange(&connection.earlyNanoseconds, with: 0))
             chargingTime { completions += takeTurn(of: connection, handler) }
