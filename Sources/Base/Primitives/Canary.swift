@@ -100,7 +100,7 @@
     /// The shell executes every read as a serializable one (rule 8).
     case readsAreNotConfirmed
     /// A read of one key returns its current record instead of that at the requested revision.
-    case lookUpsIgnoreRevision
+    case lookUpsIgnoreHistory
     /// A compare of a range in a read-only transaction ignores the keys after its first slice.
     case compareEndsWithSlice
 

@@ -93,7 +93,7 @@ extension MVCCStore {
         guard request.rangeEnd.isEmpty, !request.countOnly, !request.keysOnly, !request.hasFilter else { return nil }
         try beginRange(at: request.revision, current: currentRevision)
         var body = Bytes()
-        let isCurrent = request.revision <= 0 || Canary.lookUpsIgnoreRevision.isChosen
+        let isCurrent = request.revision <= 0 || Canary.lookUpsIgnoreHistory.isChosen
         if let change = index.find(request.key)?.live(at: isCurrent ? currentRevision : request.revision) {
             try withRecord(change) { record in
                 body.reserveCapacity(record.byteCount + RangeCursor.framingByteCount)

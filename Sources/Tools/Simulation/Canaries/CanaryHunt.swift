@@ -87,7 +87,7 @@ package struct CanaryHunt: Sendable {
     private static func hunt(for canary: Canary) -> Self {
         switch canary {
         case .respondsBeforeSync, .damageCopied: Self(.member, 10)
-        case .messagesBeforeSync, .followersRespondEarly, .leadersCommitEarly: Self(.cluster, 10)
+        case .messagesBeforeSync, .followersRespondEarly, .leadersCommitEarly, .lookUpsIgnoreHistory: Self(.cluster, 10)
         case .syncErrorsAreIgnored: Self(.cluster, 30, "faults.sync-error=40,faults.crash=40")
         case .lostDirectorySync: Self(.segments, .powerLoss)
         case .requestNumbersReused: Self(.cluster, 40, "faults.jump-clock=100,faults.crash=60")
@@ -107,7 +107,6 @@ package struct CanaryHunt: Sendable {
         case .deletionLostAtCompaction: Self(.member, 40, "compactions=40,watches=8,deletes=60")
         case .readIndexWithoutQuorum: Self(.cluster, 80, readsAtIsolatedLeaders)
         case .readIndexBeforeOwnEntry, .handoverRepeatsProposals: Self(.cluster, 20, manyTransfers)
-        case .lookUpsIgnoreRevision: Self(.cluster, 10)
         case .readIndexNumberReused: Self(.cluster, 20, manyDuplicates)
         case .readsAreNotConfirmed, .usageKeepsReplacedRecords, .applyDependsOnRequester: Self(.cluster, 10)
         case .replacedRequestsApplied: Self(.cluster, 10, "members=3,requests=600,faults.isolate-leader=100")
