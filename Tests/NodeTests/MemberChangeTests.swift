@@ -209,7 +209,10 @@ import Testing
         let member = try TestMember.ready()
         _ = add(member, ["http://a:1"])
         // The entry is written, but the process crashes before the node is notified.
-        guard case .batch(let batch) = try #require(member.logJobs.first) else { return }
+        guard case .batch(let batch) = try #require(member.logJobs.first) else {
+            Issue.record("the entry is not written")
+            return
+        }
         try member.write(batch)
         let again = try TestMember(disk: member.crashed())
         #expect(members(again) == [])

@@ -248,7 +248,10 @@ private final class TestHandler: CallHandler {
         let call = try open("lease/keepalive", "", receivesMessages: true)
         #expect(handler.log == ["opened"])
         guard case .route(let route)? = gateway.gateway.match(HTTPRequest(method: "POST", path: "/v3/lease/keepalive"))
-        else { return }
+        else {
+            Issue.record("the path has no route")
+            return
+        }
         for json in [#"{"ID":1}{"ID":300}"#, "[]", #"{"ID":2}"#] {
             for event in gateway.gateway.events(Bytes(text: json), route, number: 1) {
                 transport.deliver(event, to: handler)
