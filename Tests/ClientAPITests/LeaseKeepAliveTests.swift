@@ -67,7 +67,8 @@ import Testing
             let text = "grpc: failed to unmarshal the received message: unexpected EOF"
             let status = try member.end(of: call)
             #expect(status.error == EtcdError(.internal, text))
-            #expect(member.services.failedRenewalStreamCount == 1 && member.services.failedWatchStreamCount == 0)
+            let counts = member.services.status
+            #expect(counts.failedRenewalStreamCount == 1 && counts.failedWatchStreamCount == 0)
         }
     }
 

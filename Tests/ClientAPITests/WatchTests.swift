@@ -93,7 +93,8 @@ import Watch
             let text = "grpc: failed to unmarshal the received message: unexpected EOF"
             #expect(try member.end(of: call).error == EtcdError(.internal, text))
             #expect(member.node.watches.counters.streamCount == 0)
-            #expect(member.services.failedWatchStreamCount == 1 && member.services.failedRenewalStreamCount == 0)
+            let counts = member.services.status
+            #expect(counts.failedWatchStreamCount == 1 && counts.failedRenewalStreamCount == 0)
         }
     }
 

@@ -31,11 +31,16 @@ package final class EtcdServices: CallHandler {
     private var leaders: LeaderMonitor
     private var leaderless: LeaderlessRequests
     private var unadmitted: UnadmittedRequests
-    /// Number of calls by client version.
-    package private(set) var clientVersions = ClientVersionCounts()
-    /// Number of watch and lease keep-alive streams that ended because of an invalid request.
-    package private(set) var failedWatchStreamCount: UInt64 = 0
-    package private(set) var failedRenewalStreamCount: UInt64 = 0
+    private var clientVersions = ClientVersionCounts()
+    private var failedWatchStreamCount: UInt64 = 0
+    private var failedRenewalStreamCount: UInt64 = 0
+
+    package var status: ServicesStatus {
+        ServicesStatus(
+            runningCost: admission.runningCost, waitingCount: admission.waitingCount,
+            rejectedCount: admission.rejectedCount, clientVersions: clientVersions.versions,
+            failedWatchStreamCount: failedWatchStreamCount, failedRenewalStreamCount: failedRenewalStreamCount)
+    }
 
     /// - Parameter post: Schedules a result for `Node.complete`. Called on any thread.
     package init(
@@ -474,4 +479,18 @@ package final class EtcdServices: CallHandler {
         default: return nil
         }
     }
+}
+
+/// The state of the services at one moment, for metrics. The shell cannot change the services through it.
+package struct ServicesStatus {
+    /// Estimated cost in bytes of the KV requests in progress.
+    package let runningCost: Int
+    /// Number of KV requests that wait for capacity.
+    package let waitingCount: Int
+    /// Total number of requests that were rejected for overload.
+    package let rejectedCount: Int
+    package let clientVersions: [ClientVersionCounts.Version]
+    /// Number of watch and lease keep-alive streams that ended because of an invalid request.
+    package let failedWatchStreamCount: UInt64
+    package let failedRenewalStreamCount: UInt64
 }

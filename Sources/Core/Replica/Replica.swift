@@ -37,6 +37,9 @@ package enum ReplicaInput: Sendable {
 /// Each round of its thread consists of `step`, a wait of at most `nanosecondsToNextWork`, and `handle` for a tick and
 /// the events that ended the wait.
 package final class Replica {
+    /// Captures all metrics. The returned closure formats them on the HTTP server's thread.
+    package typealias Scrape = (NodeStatus, ServicesStatus, MonitoringCounts) -> @Sendable () -> [MetricFamily]
+
     /// The handler of the clients' calls.
     package let services: EtcdServices
     private let node: Node
@@ -46,14 +49,16 @@ package final class Replica {
 
     /// - Parameters:
     ///   - variables: Returns the process's variables for `/debug/vars`. Called on the HTTP server's thread.
-    ///   - scrape: Captures all metrics. The returned closure formats them on the HTTP server's thread.
+    ///   - scrape: Called for each response of `/metrics`.
     package init(
         node: Node, services: EtcdServices, variables: @escaping @Sendable () -> [JSONMember] = { [] },
-        scrape: @escaping (NodeStatus, MonitoringCounts) -> @Sendable () -> [MetricFamily] = { _, _ in { [] } }
+        scrape: @escaping Scrape = { _, _, _ in { [] } }
     ) {
         self.node = node
         self.services = services
-        monitoring = MonitoringAPI(member: node, variables: variables) { scrape(NodeStatus(of: node), $0) }
+        monitoring = MonitoringAPI(member: node, variables: variables) {
+            scrape(NodeStatus(of: node), services.status, $0)
+        }
         peerAPI = PeerAPI(member: node)
         shutdown = Shutdown(node: node)
     }

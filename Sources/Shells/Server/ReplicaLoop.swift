@@ -104,9 +104,9 @@ final class ReplicaLoop {
         node.measurements.stopwatch = { clock.monotonicNanoseconds() }
         node.measurements.slowApplyNanoseconds = configuration.applyWarningNanoseconds
         let methodLabels = servers[0].counts.methods.map { GRPCMethodLabels($0) }
-        replica = Replica(node: node, services: services, variables: { ProcessVariables.all }) { status, http in
+        replica = Replica(node: node, services: services, variables: { ProcessVariables.all }) { status, calls, http in
             ServerMetrics(
-                status: status, frontEnds: frontEnds, services: services, peerCounts: peers.counts,
+                status: status, frontEnds: frontEnds, services: calls, peerCounts: peers.counts,
                 certificates: certificates, clock: clock, configuration: configuration, methodLabels: methodLabels
             ).scrape(http)
         }

@@ -91,7 +91,7 @@ extension ServerMetrics {
     }
 
     private var clientSamples: [MetricSample] {
-        services.clientVersions.versions.flatMap { version in
+        services.clientVersions.flatMap { version in
             [("stream", version.streamCount), ("unary", version.unaryCount)].compactMap { type, count in
                 guard count > 0 else { return nil }
                 return MetricSample(

@@ -14,7 +14,7 @@ internal import Replica
 struct ServerMetrics {
     let status: NodeStatus
     let frontEnds: any FrontEnds
-    let services: EtcdServices
+    let services: ServicesStatus
     let peerCounts: PeerCounts
     let certificates: EndpointCertificates
     let clock: RealClock
@@ -65,13 +65,13 @@ extension ServerMetrics {
                 status.waitingRangeCount),
             .gauge(
                 "martlet_overload_running_bytes", "The estimated cost of the KV requests in progress.",
-                services.admission.runningCost),
+                services.runningCost),
             .gauge(
                 "martlet_overload_waiting_requests", "The number of KV requests that wait for capacity.",
-                services.admission.waitingCount),
+                services.waitingCount),
             .counter(
                 "martlet_overload_rejected_total", "The total number of requests rejected for overload.",
-                services.admission.rejectedCount),
+                services.rejectedCount),
         ]
     }
 
