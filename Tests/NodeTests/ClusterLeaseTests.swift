@@ -144,12 +144,7 @@ extension TestCluster {
     }
 
     /// Starts a renewal of the lease 7 without passing on messages. Returns whether it has a response.
-    private func renewsAlone(_ leader: TestMember) -> Bool {
-        let token = leader.token()
-        leader.node.leases.keepAlive(LeaseID(7), token)
-        leader.pump()
-        return leader.hasResponse(token)
-    }
+    private func renewsAlone(_ leader: TestMember) -> Bool { leader.hasResponse(startRenewals(1, at: leader)[0]) }
 
     /// With a distant quorum, a follower's sequential renewals would otherwise be too slow.
     @Test func frequentRenewalsDoNotWaitForAQuorum() throws {
@@ -165,6 +160,58 @@ extension TestCluster {
         }
         cluster.advance(milliseconds: 800)
         #expect(!renewsAlone(leader))
+    }
+
+    /// Starts renewals of the lease 7 without passing on messages.
+    private func startRenewals(_ count: Int, at leader: TestMember) -> [RequestToken] {
+        (0..<count).map { _ in
+            let token = leader.token()
+            leader.node.leases.keepAlive(LeaseID(7), token)
+            leader.pump()
+            return token
+        }
+    }
+
+    /// Delivers the messages that have been sent, and their responses.
+    private func completeRoundTrip(_ cluster: TestCluster) {
+        for _ in 0..<2 {
+            cluster.collect()
+            for _ in cluster.messages { cluster.deliver() }
+        }
+    }
+
+    /// At a distant quorum, a second read index would make the confirmation too old for the next burst, too.
+    @Test(arguments: [3, 1100]) func aBurstOfRenewalsWaitsForOneRoundTrip(count: Int) throws {
+        let cluster = try TestCluster.ready()
+        defer { cluster.close() }
+        let leader = try cluster.theLeader()
+        try cluster.grant(7, ttl: 30, at: leader)
+        let tokens = startRenewals(count, at: leader)
+        leader.node.cancel(tokens[1])
+        completeRoundTrip(cluster)
+        #expect(tokens.count(where: leader.hasResponse) == min(count, 1024) - 1, "the work of a round is limited")
+        cluster.settle()
+        #expect(tokens.filter { !leader.hasResponse($0) } == [tokens[1]])
+    }
+
+    /// Each confirmation is too old when it arrives. The first one has been requested before the second renewal.
+    @Test func atASlowQuorumARenewalNeedsItsOwnReadIndex() throws {
+        let cluster = try TestCluster.ready()
+        defer { cluster.close() }
+        let leader = try cluster.theLeader()
+        try cluster.grant(7, ttl: 30, at: leader)
+        var tokens = startRenewals(1, at: leader)
+        leader.advance(milliseconds: 800)
+        tokens += startRenewals(1, at: leader)
+        completeRoundTrip(cluster)
+        #expect(!leader.hasResponse(tokens[1]))
+        for _ in 0..<2 {
+            leader.advance(milliseconds: 800)
+            completeRoundTrip(cluster)
+        }
+        for token in tokens {
+            #expect(try LeaseKeepAliveResponse(decoding: #require(leader.reply(to: token)).get().body).ttl == 30)
+        }
     }
 
     /// The shell handles the calls of a round before it reads the clock.

@@ -101,6 +101,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case nodeRevocationPostponed
     /// A leader renewed a lease on the basis of an earlier read index.
     case nodeRenewalWithoutReadIndex
+    /// A renewal waited for the next confirmation of the leadership.
+    case nodeRenewalAwaitedConfirmation
     /// A request to the leader was repeated, because the leader gave no usable response.
     case nodeLeaderRequestRetried
     /// A request to the leader was cancelled, because a much later one had succeeded.

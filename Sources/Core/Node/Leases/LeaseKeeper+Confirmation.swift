@@ -11,8 +11,8 @@ internal import Raft
 /// `ensureLeadership`).
 struct LeadershipConfirmation {
     private var latest: (term: Term, requestTime: UInt64)?
-    /// Whether a read index is pending only for the next confirmation.
-    var isRefreshing = false
+    /// The renewals that wait for the next confirmation; nil unless a read index is pending only for it.
+    var waitingRenewals: [LeaseKeeper.Request]?
 
     mutating func confirmed(in term: Term, requestTime: UInt64) {
         if latest.map({ $0 < (term, requestTime) }) ?? true { latest = (term, requestTime) }
@@ -28,7 +28,7 @@ struct LeadershipConfirmation {
 /// The renewal of known leases on the leader, which does not wait for committed entries (like `FastLeaseKeepAlive` in
 /// etcd v3.7 `server/etcdserver/v3_server.go`).
 extension LeaseKeeper {
-    /// Maximum number of renewals that begin in one round.
+    /// Maximum number of renewals that begin in one round, and that wait for one confirmation.
     private static let maxArrivedCount = 1024
 
     /// Queues a renewal for the next step. Until then, the node's time can be older than the request by any pause of
@@ -46,7 +46,8 @@ extension LeaseKeeper {
         }
     }
 
-    private func begin(_ renewal: Request) {
+    /// - Parameter hasWaited: True after the wait for a confirmation, which can have failed or be too old again.
+    private func begin(_ renewal: Request, hasWaited: Bool = false) {
         guard let term = clock.term, state.isLeader(in: term), let index = state.applier.leases.index(of: renewal.id)
         else { return state.isLeader ? serveAfterCommittedEntries(renewal) : forward(renewal) }
         let (age, timeout) = (confirmation.age(in: term, now: state.now), state.settings.electionTimeoutNanoseconds)
@@ -55,7 +56,8 @@ extension LeaseKeeper {
         guard isRecent, state.raft.leadTransferee == nil, !hasWaitingRevocation(of: renewal.id) else {
             // The lease must outlast the wait for a quorum.
             extend(at: index)
-            return renewAfterReadIndex(renewal, in: term)
+            return isRecent || hasWaited
+                ? renewAfterReadIndex(renewal, in: term) : awaitConfirmation(for: renewal, in: term)
         }
         reached(.nodeRenewalWithoutReadIndex)
         if age > timeout / 8 { refreshConfirmation(in: term) }
@@ -64,12 +66,28 @@ extension LeaseKeeper {
         renew(renewal, at: index)
     }
 
+    /// Continues a renewal after the next confirmation, whose read index may have been requested earlier.
+    ///
+    /// A read index of its own would follow that one. At a distant quorum, it would then be too old for the next
+    /// renewals, so that each of them needed two round trips.
+    private func awaitConfirmation(for renewal: Request, in term: Term) {
+        refreshConfirmation(in: term)
+        guard let count = confirmation.waitingRenewals?.count, count < Self.maxArrivedCount else {
+            return renewAfterReadIndex(renewal, in: term)
+        }
+        reached(.nodeRenewalAwaitedConfirmation)
+        confirmation.waitingRenewals?.append(renewal)
+        waitingTokens.insert(renewal.token)
+    }
+
     private func refreshConfirmation(in term: Term) {
-        guard !confirmation.isRefreshing else { return }
-        confirmation.isRefreshing = true
+        guard confirmation.waitingRenewals == nil else { return }
+        confirmation.waitingRenewals = []
         reads.afterReadIndex(for: nil, deadline: state.requestDeadline) { [unowned self, now = state.now] result in
-            confirmation.isRefreshing = false
             if case .success = result, state.isLeader(in: term) { confirmation.confirmed(in: term, requestTime: now) }
+            for renewal in confirmation.waitingRenewals.take() ?? [] where waitingTokens.remove(renewal.token) != nil {
+                begin(renewal, hasWaited: true)
+            }
         }
     }
 

@@ -58,7 +58,7 @@ package final class LeaseKeeper: Component {
     /// Renewals of known leases that wait for the next step.
     var arrivedRenewals: Deque<Request> = []
     var confirmation = LeadershipConfirmation()
-    /// The tokens of the late and the arrived renewals whose clients still wait.
+    /// The tokens of the late, the arrived and the unconfirmed renewals whose clients still wait.
     var waitingTokens: Set<RequestToken> = []
     /// No late renewal has an earlier deadline than this time.
     private var earliestDeadline = UInt64.max
