@@ -56,9 +56,14 @@ extension ClusterSimulation {
     }
 
     /// Continues a paused process, which then receives everything that arrived in the meantime.
+    ///
+    /// Clients and peers have separate connections. A former leader can therefore receive a request before the earlier
+    /// messages of its successor.
     private func release(_ position: Int) throws(SimulationFailure) {
-        let held = hosts[position].held
-        hosts[position].held = []
+        var held = exchange(&hosts[position].held, with: [])
+        if held.contains(where: \.isRequest), choices.below(2) == 0 {
+            held = held.filter(\.isRequest) + held.filter { !$0.isRequest }
+        }
         trace.add("resume", [now, UInt64(position)], hosts[position].name)
         connect()
         for item in held {

@@ -83,6 +83,8 @@ final class SimulatedHost {
     enum Held {
         case arrival(SimulatedNetwork<ClusterPacket>.Arrival)
         case request(ClusterHistory.Pending)
+
+        var isRequest: Bool { if case .request = self { true } else { false } }
     }
 
     var held: [Held] = []
