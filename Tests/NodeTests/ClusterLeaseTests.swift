@@ -194,8 +194,8 @@ extension TestCluster {
         #expect(tokens.filter { !leader.hasResponse($0) } == [tokens[1]])
     }
 
-    /// Each confirmation is too old when it arrives. The first one has been requested before the second renewal.
-    @Test func atASlowQuorumARenewalNeedsItsOwnReadIndex() throws {
+    /// The first read index has been requested too long before the second renewal.
+    @Test func atASlowQuorumALateRenewalNeedsItsOwnReadIndex() throws {
         let cluster = try TestCluster.ready()
         defer { cluster.close() }
         let leader = try cluster.theLeader()
@@ -204,11 +204,9 @@ extension TestCluster {
         leader.advance(milliseconds: 800)
         tokens += startRenewals(1, at: leader)
         completeRoundTrip(cluster)
-        #expect(!leader.hasResponse(tokens[1]))
-        for _ in 0..<2 {
-            leader.advance(milliseconds: 800)
-            completeRoundTrip(cluster)
-        }
+        #expect(tokens.map(leader.hasResponse) == [true, false])
+        leader.advance(milliseconds: 800)
+        completeRoundTrip(cluster)
         for token in tokens {
             #expect(try LeaseKeepAliveResponse(decoding: #require(leader.reply(to: token)).get().body).ttl == 30)
         }

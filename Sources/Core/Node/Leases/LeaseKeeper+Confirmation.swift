@@ -10,9 +10,15 @@ internal import Raft
 /// timeouts on all members. etcd renews while its Raft loop runs (v3.6 `server/etcdserver/server.go`,
 /// `ensureLeadership`).
 struct LeadershipConfirmation {
+    /// A pending read index for the next confirmation, and the renewals that wait for it.
+    struct Refresh {
+        let term: Term
+        let requestTime: UInt64
+        var renewals: [LeaseKeeper.Request]
+    }
+
     private var latest: (term: Term, requestTime: UInt64)?
-    /// The renewals that wait for the next confirmation; nil unless a read index is pending only for it.
-    var waitingRenewals: [LeaseKeeper.Request]?
+    var refresh: Refresh?
 
     mutating func confirmed(in term: Term, requestTime: UInt64) {
         if latest.map({ $0 < (term, requestTime) }) ?? true { latest = (term, requestTime) }
@@ -46,67 +52,89 @@ extension LeaseKeeper {
         }
     }
 
-    /// - Parameter hasWaited: True after the wait for a confirmation, which can have failed or be too old again.
-    private func begin(_ renewal: Request, hasWaited: Bool = false) {
+    /// Maximum time in nanoseconds from the request for a read index to the arrival of a renewal that uses it. A
+    /// quarter of the timeout is the margin for different rates of the clocks.
+    private var maxConfirmationAge: UInt64 { state.settings.electionTimeoutNanoseconds / 4 * 3 }
+
+    private func begin(_ renewal: Request) {
         guard let term = clock.term, state.isLeader(in: term), let index = state.applier.leases.index(of: renewal.id)
         else { return state.isLeader ? serveAfterCommittedEntries(renewal) : forward(renewal) }
-        let (age, timeout) = (confirmation.age(in: term, now: state.now), state.settings.electionTimeoutNanoseconds)
-        // A quarter of the timeout is the margin for different rates of the clocks.
-        let isRecent = age <= timeout / 4 * 3 || (age != .max && Canary.confirmationsNeverExpire.isChosen)
-        guard isRecent, state.raft.leadTransferee == nil, !hasWaitingRevocation(of: renewal.id) else {
-            // The lease must outlast the wait for a quorum.
-            extend(at: index)
-            return isRecent || hasWaited
-                ? renewAfterReadIndex(renewal, in: term) : awaitConfirmation(for: renewal, in: term)
+        // The lease must outlast the wait for a quorum, which the reset of a checkpoint needs, too.
+        extend(at: index)
+        guard state.raft.leadTransferee == nil, !hasWaitingRevocation(of: renewal.id) else {
+            return renewAfterReadIndex(renewal, in: term)
+        }
+        let age = confirmation.age(in: term, now: state.now)
+        guard age <= maxConfirmationAge || (age != .max && Canary.confirmationsNeverExpire.isChosen) else {
+            return renewAfterRefresh(renewal, in: term)
         }
         reached(.nodeRenewalWithoutReadIndex)
-        if age > timeout / 8 { refreshConfirmation(in: term) }
-        // The reset of a checkpoint needs a quorum, too.
-        extend(at: index)
+        keepConfirmationRecent(in: term)
         renew(renewal, at: index)
     }
 
-    /// Continues a renewal after the next confirmation, whose read index may have been requested earlier.
+    /// Renews a lease with the next confirmation, whose read index may have been requested shortly before.
     ///
     /// A read index of its own would follow that one. At a distant quorum, it would then be too old for the next
     /// renewals, so that each of them needed two round trips.
-    private func awaitConfirmation(for renewal: Request, in term: Term) {
-        refreshConfirmation(in: term)
-        guard let count = confirmation.waitingRenewals?.count, count < Self.maxArrivedCount else {
+    private func renewAfterRefresh(_ renewal: Request, in term: Term) {
+        guard let (ownTerm, time, count) = confirmation.refresh.map({ ($0.term, $0.requestTime, $0.renewals.count) })
+        else { return refreshConfirmation(in: term, for: [renewal]) }
+        guard ownTerm == term, state.now - time <= maxConfirmationAge, count < Self.maxArrivedCount else {
             return renewAfterReadIndex(renewal, in: term)
         }
         reached(.nodeRenewalAwaitedConfirmation)
-        confirmation.waitingRenewals?.append(renewal)
+        confirmation.refresh?.renewals.append(renewal)
         waitingTokens.insert(renewal.token)
     }
 
-    private func refreshConfirmation(in term: Term) {
-        guard confirmation.waitingRenewals == nil else { return }
-        confirmation.waitingRenewals = []
-        reads.afterReadIndex(for: nil, deadline: state.requestDeadline) { [unowned self, now = state.now] result in
-            if case .success = result, state.isLeader(in: term) { confirmation.confirmed(in: term, requestTime: now) }
-            for renewal in confirmation.waitingRenewals.take() ?? [] where waitingTokens.remove(renewal.token) != nil {
-                begin(renewal, hasWaited: true)
+    private func keepConfirmationRecent(in term: Term) {
+        let isAging = confirmation.age(in: term, now: state.now) > state.settings.electionTimeoutNanoseconds / 8
+        if isAging, confirmation.refresh == nil { refreshConfirmation(in: term, for: []) }
+    }
+
+    private func refreshConfirmation(in term: Term, for renewals: [Request]) {
+        confirmation.refresh = .init(term: term, requestTime: state.now, renewals: renewals)
+        waitingTokens.formUnion(renewals.lazy.map(\.token))
+        reads.afterReadIndex(for: nil, deadline: state.requestDeadline) { [unowned self] result in
+            guard let refresh = confirmation.refresh.take() else { unreachable("a refresh has one result") }
+            let isConfirmed = confirm(result, in: term, requestTime: refresh.requestTime)
+            for renewal in refresh.renewals where waitingTokens.remove(renewal.token) != nil {
+                finish(renewal, result, in: term)
             }
+            if isConfirmed, !refresh.renewals.isEmpty { keepConfirmationRecent(in: term) }
         }
     }
 
-    /// Renews a lease once a quorum has confirmed the leadership. The response waits for an entry that may revoke it.
+    /// Renews a lease once a quorum has confirmed the leadership after the renewal's arrival.
     private func renewAfterReadIndex(_ renewal: Request, in term: Term) {
         reads.afterReadIndex(for: renewal.token, deadline: renewal.deadline) { [unowned self, now = state.now] result in
-            if case .failure(let failure) = result { return readFailed(renewal, failure) }
-            guard state.isLeader(in: term), let index = state.applier.leases.index(of: renewal.id) else {
-                return serveAfterCommittedEntries(renewal)
-            }
-            confirmation.confirmed(in: term, requestTime: now)
-            if state.raft.log.appliedIndex < state.raft.log.committedIndex {
-                reached(.nodeRenewalOvertookEntries)
-                // The lease must outlast the wait for a revocation that fails, or for the reset of a checkpoint.
-                extend(at: index)
-                if hasWaitingRevocation(of: renewal.id) { return serveAfterCommittedEntries(renewal) }
-            }
-            renew(renewal, at: index)
+            confirm(result, in: term, requestTime: now)
+            finish(renewal, result, in: term)
         }
+    }
+
+    /// Records the result of a read index. Returns whether it confirms the leadership.
+    @discardableResult
+    private func confirm(_ result: Result<Void, PendingReads.Failure>, in term: Term, requestTime: UInt64) -> Bool {
+        guard case .success = result, state.isLeader(in: term) else { return false }
+        confirmation.confirmed(in: term, requestTime: requestTime)
+        return true
+    }
+
+    /// Continues a renewal after its read index. The response waits for an entry that may revoke the lease.
+    private func finish(_ renewal: Request, _ result: Result<Void, PendingReads.Failure>, in term: Term) {
+        if case .failure(let failure) = result { return readFailed(renewal, failure) }
+        guard state.isLeader(in: term), let index = state.applier.leases.index(of: renewal.id) else {
+            return serveAfterCommittedEntries(renewal)
+        }
+        if state.raft.log.appliedIndex < state.raft.log.committedIndex {
+            reached(.nodeRenewalOvertookEntries)
+            // The lease must outlast the wait for a revocation that fails, or for the reset of a checkpoint.
+            extend(at: index)
+            if hasWaitingRevocation(of: renewal.id) { return serveAfterCommittedEntries(renewal) }
+        }
+        renew(renewal, at: index)
     }
 
     /// Restarts the time of a lease, unless it has expired.
