@@ -8,10 +8,10 @@ import Testing
 
 /// Ranges that continue in jobs after their first slice.
 @Suite struct LongRangeTests {
-    private static let keyCount = 100
+    static let keyCount = 100
 
     /// Returns a member that reads one key per slice. Half of its keys are in the file, and half in the memory table.
-    private func member(_ change: (inout NodeSettings) -> Void = { _ in }) throws -> TestMember {
+    func member(_ change: (inout NodeSettings) -> Void = { _ in }) throws -> TestMember {
         var settings = TestMember.settings
         settings.rangeSlice.keyCount = 1
         change(&settings)
@@ -24,7 +24,7 @@ import Testing
         return member
     }
 
-    private func list(_ member: TestMember, _ change: (inout RangeRequest) -> Void = { _ in }) -> RequestToken {
+    func list(_ member: TestMember, _ change: (inout RangeRequest) -> Void = { _ in }) -> RequestToken {
         var request = RangeRequest()
         request.key = [0]
         request.rangeEnd = [0]

@@ -8,7 +8,9 @@ package import Store
 /// thread uses it at a time.
 package final class PinnedRange: RangeSource, @unchecked Sendable {
     package var cursor: RangeCursor
-    let index: KeyIndex
+    private(set) var index: KeyIndex
+    /// False from `dropIndex` until the range receives an index again.
+    package private(set) var hasIndex = true
     /// The view that must be released to the store afterwards.
     package let records: RecordReader
     let settings: MVCCSettings
@@ -23,7 +25,19 @@ package final class PinnedRange: RangeSource, @unchecked Sendable {
 
     /// Executes one slice. Returns true if the range is complete; `cursor.response` then has the response.
     package func step(budget: RangeBudget) throws(MVCCError) -> Bool {
-        try advance(&cursor, budget: budget)
+        assertAlways(hasIndex, "a range continues with an index")
+        return try advance(&cursor, budget: budget)
+    }
+
+    /// Releases the snapshot of the index. The range can continue only if `MVCCStore.renewIndex` provides another.
+    package func dropIndex() {
+        index = KeyIndex()
+        hasIndex = false
+    }
+
+    fileprivate func setIndex(_ current: KeyIndex) {
+        index = current
+        hasIndex = true
     }
 
     func withValue<Result>(bucketKey: Bytes, _ visit: (RawSpan) -> Result) throws(StoreError) -> Result? {
@@ -137,6 +151,12 @@ extension MVCCStore {
     package func pin(_ cursor: consuming RangeCursor) -> PinnedRange {
         assertAlways(cursor.revision >= compactedRevision, "a pinned range can read its revision")
         return PinnedRange(cursor, index: index, records: store.openRecordReader(), settings: settings)
+    }
+
+    /// Gives a pinned range a snapshot of the current index, unless a compaction has passed its revision. An old
+    /// snapshot keeps each leaf that has changed since, up to a copy of the whole index.
+    package func renewIndex(of range: PinnedRange) {
+        if range.cursor.revision >= compactedRevision { range.setIndex(index) }
     }
 
     package func release(_ range: PinnedRange) { store.release(range.records) }

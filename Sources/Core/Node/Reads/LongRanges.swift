@@ -13,6 +13,9 @@ internal import Store
 /// Ranges wait while earlier ones use their part of `ResponseBudget`, and their clients take turns. Only a few waiting
 /// ranges keep their view and their partial response; the others start again. Long records are lent to a response, so
 /// its view stays pinned until it is sent.
+///
+/// No budget counts the snapshots of the index. Each job therefore has a new one, unless a compaction has passed the
+/// range's revision, and a waiting range has none.
 package final class LongRanges: Component {
     /// The arguments of a range, which are kept for a restart.
     struct Read {
@@ -47,6 +50,8 @@ package final class LongRanges: Component {
     /// Ranges that wait for their first job, and for their second.
     private var waitingNew = FairQueue<Read>(maxByteCount: maxWaitingByteCount)
     private var waitingLarge = FairQueue<LargeRead>(maxByteCount: maxWaitingByteCount)
+    /// The waiting ranges that still have their index, because they may continue in the next step.
+    private var newlyWaiting: [RangeJob] = []
     /// The ranges that are read beyond their first job, with the expected memory of their responses.
     private var large: [(token: RequestToken, byteCount: Int)] = []
     /// The ranges with a view whose requesters wait for the response.
@@ -99,9 +104,23 @@ package final class LongRanges: Component {
     func step() {
         while canStartLarge, let next = waitingLarge.next() {
             large.append((next.read.token, next.byteCount))
-            if let job = next.job { run(job) } else { restart(next.read) }
+            resume(next)
+        }
+        while let job = newlyWaiting.popLast() {
+            if !isLarge(job.token) { job.range.dropIndex() }
         }
         while canStartNew, let read = waitingNew.next() { restart(read) }
+    }
+
+    private func isLarge(_ token: RequestToken) -> Bool { large.contains { $0.token == token } }
+
+    private func resume(_ waiting: LargeRead) {
+        if let job = waiting.job {
+            state.mvcc.renewIndex(of: job.range)
+            if job.range.hasIndex { return run(job) }
+            release(job)
+        }
+        restart(waiting.read)
     }
 
     private func restart(_ read: Read) {
@@ -154,7 +173,8 @@ package final class LongRanges: Component {
                 job.token, cursor.body, outline: cursor.outline, view: job.range.records, pace: .ranges,
                 recordCount: cursor.size.recordCount)
             end(job.token)
-        } else if large.contains(where: { $0.token == job.token }) {
+        } else if isLarge(job.token) {
+            state.mvcc.renewIndex(of: job.range)
             run(job)
         } else if reserve(job, growth: 0), let read = pending[job.token] {
             wait(read, job)
@@ -166,7 +186,9 @@ package final class LongRanges: Component {
         let keepsView = isCheap && waitingLarge.count < Self.maxPinnedCount || Canary.waitingRangesKeepViews.isChosen
         let next = LargeRead(
             read: read, byteCount: job.range.cursor.expectedMemoryByteCount, job: keepsView ? job : nil)
-        if !keepsView {
+        if keepsView {
+            newlyWaiting.append(job)
+        } else {
             reached(.nodeLongRangeUnpinned)
             abandon(job)
         }
@@ -177,9 +199,13 @@ package final class LongRanges: Component {
     }
 
     private func abandon(_ job: RangeJob) {
+        release(job)
+        end(job.token)
+    }
+
+    private func release(_ job: RangeJob) {
         state.responses.free(job.token)
         state.mvcc.release(job.range)
-        end(job.token)
     }
 
     private func end(_ token: RequestToken) {
