@@ -29,6 +29,22 @@ import Testing
         return usage
     }
 
+    /// The limit for the length of a response permits eight of these prefixes.
+    @Test(arguments: [(3, 3, false), (8, 8, false), (1000, 8, true)] as [(UInt32, Int, Bool)])
+    func onlyTheLargestPrefixesAreKept(limit: UInt32, count: Int, isIncomplete: Bool) throws {
+        let bench = try Bench()
+        let common = String(repeating: "x", count: 1_000_000)
+        for number in 0..<20 {
+            try bench.put("\(common)\(10 + number)/", String(repeating: "v", count: 200 + number * 7 % 20))
+        }
+        var request = PrefixesRequest()
+        (request.prefix, request.limit) = (Bytes(text: common), limit)
+        let response = bench.mvcc.statistics(since: 0, milliseconds: 1).prefixes(request)
+        let largest = (0..<20).sorted { $0 * 7 % 20 > $1 * 7 % 20 }.prefix(count)
+        #expect(response.prefixes.map { Bytes($0.prefix.suffix(3)).text } == largest.map { "\(10 + $0)/" })
+        #expect(response.incomplete == isIncomplete)
+    }
+
     @Test func sumsMatchTheRecordsAfterSplitsMergesAndRestarts() throws {
         let bench = try Bench()
         var entropy = SeededEntropy(seed: 1)

@@ -8,6 +8,9 @@ package struct KeyStatistics: Sendable {
     /// Maximum number of bytes that a prefix adds to the requested one.
     private static let maxPrefixByteCount = 512
     private static let defaultLimit = 20
+    /// Maximum length in bytes of the prefixes in a response, if each is as long as possible. No budget counts the
+    /// response before it is complete.
+    private static let maxResponseByteCount = 8 << 20
 
     let index: KeyIndex
     package let revision: Int64
@@ -21,6 +24,14 @@ package struct KeyStatistics: Sendable {
         var response = PrefixesResponse()
         response.total = usage(of: request.prefix)
         response.recentMilliseconds = recentMilliseconds
+        let limit = request.limit == 0 ? Self.defaultLimit : Int(request.limit)
+        let maxCount = min(limit, max(1, Self.maxResponseByteCount / (request.prefix.count + Self.maxPrefixByteCount)))
+        func keepLargest() {
+            response.prefixes.sort { $0[request.order] > $1[request.order] }
+            guard response.prefixes.count > maxCount else { return }
+            response.prefixes.removeSubrange(maxCount...)
+            if maxCount < limit { response.incomplete = true }
+        }
         var position: Bytes? = request.prefix
         var stepCount = 0
         while stepCount < Self.maxStepCount, let lower = position.take() {
@@ -33,10 +44,10 @@ package struct KeyStatistics: Sendable {
                 position = prefix.prefixEnd
                 return false
             }
+            if response.prefixes.count == 2 * maxCount { keepLargest() }
         }
-        response.incomplete = stepCount == Self.maxStepCount
-        response.prefixes.sort { $0[request.order] > $1[request.order] }
-        response.prefixes = Array(response.prefixes.prefix(request.limit == 0 ? Self.defaultLimit : Int(request.limit)))
+        keepLargest()
+        if stepCount == Self.maxStepCount { response.incomplete = true }
         return response
     }
 

@@ -14,13 +14,15 @@ package final class Statistics: Component {
 
     private static let sampleNanoseconds: UInt64 = 10_000_000_000
     private static let windowNanoseconds: UInt64 = 60_000_000_000
-    /// Maximum number of requests in progress. Each has a snapshot of the index.
-    private static let maxJobCount = 16
+    /// Maximum number of requests that wait for the one in progress.
+    private static let maxWaitingCount = 15
 
     private let state: NodeState
     /// Oldest first; never empty.
     private var samples: Deque<Sample>
-    private var jobCount = 0
+    /// Only one request has a job, because each snapshot of the index can grow to a whole copy.
+    private var hasJob = false
+    private var waiting = Deque<(request: PrefixesRequest, sender: Sender, token: RequestToken)>()
 
     init(_ state: NodeState) {
         self.state = state
@@ -37,15 +39,24 @@ package final class Statistics: Component {
     /// Responds with the statistics of this member, like a serializable read.
     package func prefixes(_ request: PrefixesRequest, from sender: Sender, _ token: RequestToken) throws(EtcdError) {
         try state.check(.operation(.range(request.range)), sender)
-        guard jobCount < Self.maxJobCount else { throw .overloaded }
-        jobCount += 1
-        state.emit(.read(.prefixes(token, current, request)))
+        guard hasJob else {
+            hasJob = true
+            return state.emit(.read(.prefixes(token, current, request)))
+        }
+        guard waiting.count < Self.maxWaitingCount else { throw .overloaded }
+        waiting.append((request, sender, token))
+    }
+
+    func cancel(_ token: RequestToken) {
+        if !waiting.isEmpty { waiting.removeAll { $0.token == token } }
     }
 
     func computed(_ token: RequestToken, _ response: EncodedResponse) {
-        assertAlways(jobCount > 0, "every result has a job")
-        jobCount -= 1
+        assertAlways(exchange(&hasJob, with: false), "every result has a job")
         state.respond(token, .success(response))
+        while !hasJob, let next = waiting.popFirst() {
+            do { try prefixes(next.request, from: next.sender, next.token) } catch { state.reject(next.token, error) }
+        }
     }
 
     func step() {
