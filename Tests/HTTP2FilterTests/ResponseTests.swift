@@ -168,6 +168,7 @@ import Testing
         #expect(announcement.first == .goAway(HTTP2.maxNumber, .noError) && harness.filter.deadline == second)
         harness.connect(.grpc, stream: 1, ends: true)
         harness.send(.headers(3, call()))
+        #expect(harness.filter.drainingStreamCount == nil)
         let ping = try #require(announcement.last)
         if confirms {
             harness.send(Frame(.ping, .acknowledgement, ping.payload))
@@ -175,6 +176,7 @@ import Testing
             harness.filter.tick(now: second)
         }
         #expect(harness.takeOutput() == [.reset(3, .refusedStream), .goAway(3, .noError)])
+        #expect(harness.filter.drainingStreamCount == 1)
         harness.send(.headers(5, call(), ends: true))
         #expect(harness.context.grpcInput.isEmpty && !harness.filter.isClosed)
         harness.forward(from: .grpc, .headers(1, status, ends: true))
