@@ -104,9 +104,18 @@ import Testing
         #expect(try [run([status, 200], isTrial: true), run([status, 200])] == ["a \(status)", "a \(status)"])
     }
 
-    @Test func anUnusedDetourEnds() throws {
-        try beginDetour([0, 200])
-        now += 2 * PeerDetour.intervalNanoseconds
+    @Test(arguments: [(200, 10), (404, 2)]) func anUnusedDetourEnds(status: Int, intervalCount: UInt64) throws {
+        try beginDetour([0, status])
+        now += intervalCount * PeerDetour.intervalNanoseconds
         #expect(!takeTrial() && detour.route(now: now) == .direct)
+    }
+
+    @Test func aSuccessfulDetourOutlastsThePausesBetweenBursts() throws {
+        try beginDetour([0, 200])
+        for _ in 0..<3 {
+            now += 10 * PeerDetour.intervalNanoseconds - 1
+            #expect(takeTrial())
+            #expect(try run([0, 200]) == "b 200")
+        }
     }
 }

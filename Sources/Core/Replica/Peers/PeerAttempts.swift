@@ -53,10 +53,10 @@ package struct PeerAttempts: Sendable {
         guard isConclusive(result) else { return failureTime = now }
         remaining = []
         if endpoint == first {
-            detour.firstURLResponded(endsDetour: route != .direct && !Canary.detoursNeverEnd.isChosen, now: now)
-        } else if let failureTime {
-            detour.responded(at: endpoint, wastedNanoseconds: failureTime - startTime, now: now)
+            return detour.firstURLResponded(endsDetour: route != .direct && !Canary.detoursNeverEnd.isChosen, now: now)
         }
+        if let failureTime { detour.responded(at: endpoint, wastedNanoseconds: failureTime - startTime, now: now) }
+        if case .success = result { detour.succeeded(at: endpoint, now: now) }
     }
 
     /// Whether a result concerns the request itself. Other ones can come from a proxy.
@@ -78,8 +78,8 @@ package struct PeerAttempts: Sendable {
 /// outdated, so only these limits justify a detour.
 ///
 /// This is a circuit breaker (Nygard, 2007): once per interval, a copy of a request goes to the first URL, and a
-/// response from there ends the detour. So does an interval without such a trial. Times are in nanoseconds of the
-/// monotonic clock.
+/// response from there ends the detour. So does a pause of the requests. Times are in nanoseconds of the monotonic
+/// clock.
 package struct PeerDetour: Sendable {
     /// The beginning of a request.
     package enum Route: Equatable, Sendable {
@@ -99,26 +99,36 @@ package struct PeerDetour: Sendable {
         var wastedNanoseconds: UInt64 = 0
     }
 
+    private struct Current {
+        let endpoint: HTTPEndpoint
+        var trialTime: UInt64
+        var endTime: UInt64
+    }
+
     static let intervalNanoseconds: UInt64 = 1_000_000_000
+    /// Time for which a success continues a detour. A fault synchronizes the clients, which then pause together. A URL
+    /// that only rejects requests may be outdated, so its detour ends after an interval without a trial.
+    private static let maxPauseNanoseconds = 10 * intervalNanoseconds
     /// Average number of failing attempts from which a detour begins. A member can always open about as many
     /// connections.
     static let maxFailingCount: UInt64 = 32
 
-    private var current: (endpoint: HTTPEndpoint, trialTime: UInt64)?
+    private var current: Current?
     private var counts = Counts()
 
     package init() {}
 
     /// Returns the route of a new request.
     package func route(now: UInt64) -> Route {
-        guard let (endpoint, trialTime) = current, now < trialTime + Self.intervalNanoseconds else { return .direct }
-        return .detour(endpoint)
+        guard let current, now < current.endTime else { return .direct }
+        return .detour(current.endpoint)
     }
 
     /// Returns whether a trial must begin now, and then continues the detour for another interval.
     package mutating func takeTrial(now: UInt64) -> Bool {
-        guard let (endpoint, trialTime) = current, now >= trialTime, route(now: now) != .direct else { return false }
-        current = (endpoint, now + Self.intervalNanoseconds)
+        guard let old = current, now >= old.trialTime, now < old.endTime else { return false }
+        current?.trialTime = now + Self.intervalNanoseconds
+        current?.endTime = max(old.endTime, now + 2 * Self.intervalNanoseconds)
         return true
     }
 
@@ -139,7 +149,12 @@ package struct PeerDetour: Sendable {
             && counts.wastedNanoseconds >= Self.maxFailingCount * Self.intervalNanoseconds
         guard isNeeded || Canary.rareErrorsBeginDetours.isChosen, route(now: now) != .detour(endpoint) else { return }
         reached(.peerDetourBegan)
-        current = (endpoint, now + Self.intervalNanoseconds)
+        current = Current(
+            endpoint: endpoint, trialTime: now + Self.intervalNanoseconds, endTime: now + 2 * Self.intervalNanoseconds)
+    }
+
+    fileprivate mutating func succeeded(at endpoint: HTTPEndpoint, now: UInt64) {
+        if route(now: now) == .detour(endpoint) { current?.endTime = now + Self.maxPauseNanoseconds }
     }
 
     private mutating func advance(to now: UInt64) {
