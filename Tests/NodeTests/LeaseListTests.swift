@@ -12,8 +12,10 @@ import Testing
     private static let count = 129
 
     /// Returns a member with long lists of both kinds. Lease 1 has the keys, and expires last.
-    private func member(leaseCount: Int = count) throws -> TestMember {
-        let member = try TestMember.ready()
+    private func member(leaseCount: Int = count, budget: Int? = nil) throws -> TestMember {
+        var settings = TestMember.settings
+        if let budget { (settings.responses.maxByteCount, settings.responses.minByteCount) = (budget, 200) }
+        let member = try TestMember.ready(settings: settings)
         for id in 1...Int64(leaseCount) {
             var request = LeaseGrantRequest()
             (request.id, request.ttl) = (id, 1000 - id)
@@ -56,6 +58,26 @@ import Testing
         let list = try #require(member.reply(to: leases)).get()
         #expect(try LeaseLeasesResponse(decoding: list.body).leases.map(\.id) == (1...Int64(Self.count)).reversed())
         #expect(list.revision == member.node.mvcc.currentRevision)
+    }
+
+    @Test(arguments: [false, true]) func aListIsChargedBeforeItsJob(hasKeys: Bool) throws {
+        let member = try member(budget: 100_000)
+        defer { member.close() }
+        let token = hasKeys ? askForKeys(member) : askForLeases(member)
+        let reserved = member.node.responses.usedByteCount
+        member.settle()
+        // The fields beside the keys are short.
+        #expect(try #require(member.reply(to: token)).get().body.count <= reserved + 16)
+        #expect(member.node.responses.usedByteCount == 0)
+    }
+
+    @Test func aListAboveTheBudgetHasNoJob() throws {
+        let member = try member(budget: 1000)
+        defer { member.close() }
+        for token in [askForKeys(member), askForLeases(member)] {
+            #expect(throws: EtcdError.responseTooLarge) { try member.reply(to: token)?.get() }
+        }
+        #expect(member.readJobs.isEmpty)
     }
 
     @Test func aResponseHasTheStateAtTheStartOfItsJob() throws {

@@ -80,6 +80,7 @@ import Testing
             }
             let expected = zip(keys, isAttached).filter(\.1).map(\.0)
             #expect(lessor.lease(id)?.sortedKeys == expected)
+            #expect(lessor.lease(id)?.keys.encodedByteCount == 10 * expected.count)
             var next: Bytes?
             for (key, isAttached) in zip(keys, isAttached).reversed() {
                 if isAttached { next = key }

@@ -1,3 +1,4 @@
+internal import EtcdMessages
 package import Primitives
 
 /// The keys attached to a lease, in ascending order.
@@ -15,8 +16,16 @@ package struct AttachedKeys: Sequence, Equatable, Sendable {
 
     private var chunked: KeyChunks {
         switch storage {
-        case .one(let key): KeyChunks(chunks: [[key]])
+        case .one(let key): KeyChunks(chunks: [[key]], encodedByteCount: encodedByteCount)
         case .chunked(let keys): keys
+        }
+    }
+
+    /// Length in bytes of the keys in a `LeaseTimeToLiveResponse`.
+    package var encodedByteCount: Int {
+        switch storage {
+        case .one(let key): KeyChunks.encodedByteCount(of: key)
+        case .chunked(let keys): keys.encodedByteCount
         }
     }
 
@@ -55,8 +64,11 @@ package struct AttachedKeys: Sequence, Equatable, Sendable {
 private struct KeyChunks: Sendable {
     /// Invariant: the keys ascend, and each chunk has 1 to `maxChunkCount` of them.
     var chunks: [[Bytes]] = []
+    var encodedByteCount = 0
 
     private static let maxChunkCount = 250
+
+    static func encodedByteCount(of key: Bytes) -> Int { ProtoSize.field(5, contentByteCount: key.count) }
 
     /// Returns the position at which a key is, or would be inserted; nil if there are no keys.
     private func position(of key: Bytes) -> (chunk: Int, offset: Int)? {
@@ -77,6 +89,7 @@ private struct KeyChunks: Sendable {
         guard let (chunk, offset) = position(of: new) else { unreachable("the first key needs no chunk") }
         guard key(chunk, offset) != new else { return }
         chunks[chunk].insert(new, at: offset)
+        encodedByteCount += Self.encodedByteCount(of: new)
         guard chunks[chunk].count > Self.maxChunkCount else { return }
         let half = Self.maxChunkCount / 2
         chunks.replaceSubrange(chunk...chunk, with: [Array(chunks[chunk][..<half]), Array(chunks[chunk][half...])])
@@ -85,6 +98,7 @@ private struct KeyChunks: Sendable {
     mutating func remove(_ old: Bytes) {
         guard let (chunk, offset) = position(of: old), key(chunk, offset) == old else { return }
         chunks[chunk].remove(at: offset)
+        encodedByteCount -= Self.encodedByteCount(of: old)
         if chunks[chunk].isEmpty {
             chunks.remove(at: chunk)
         } else {

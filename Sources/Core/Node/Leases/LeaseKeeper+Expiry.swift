@@ -159,6 +159,7 @@ final class LeaseLists: Component {
     func sorted(_ token: RequestToken, _ response: EncodedResponse) {
         assertAlways(hasJob, "a job has started")
         hasJob = false
+        state.responses.free(token)
         state.respond(token, .success(response))
     }
 
@@ -176,6 +177,14 @@ final class LeaseLists: Component {
         while !hasJob, let token = waiting.popFirst()?.token {
             guard let source = sources.removeValue(forKey: token) else { continue }
             guard let list = source() else { return }
+            do throws(EtcdError) {
+                let size = list.size
+                if state.responses.isLarge(byteCount: size.byteCount, token) {
+                    try state.responses.reserve(size, for: token, pace: nil)
+                }
+            } catch {
+                return state.reject(token, error)
+            }
             hasJob = true
             state.emit(.read(.leaseList(token, list, revision: state.mvcc.currentRevision)))
         }
@@ -188,6 +197,23 @@ package enum LeaseList: Sendable {
     case keys(LeaseTimeToLiveResponse, Lease)
     /// Leases with their times of expiry, which are all 0 on a follower.
     case leases([(expiry: UInt64, id: LeaseID)])
+
+    /// Maximum length in bytes of a lease in a response.
+    private static let leaseByteCount = 13
+    /// Memory in bytes of a lease before and after the sort, and in the message.
+    private static let sortedLeaseByteCount = 40
+
+    /// The length of the list in the response, and the memory to build it.
+    var size: ResponseBudget.Size {
+        switch self {
+        case .keys(_, let lease):
+            .init(byteCount: lease.keys.encodedByteCount, memoryByteCount: lease.keys.encodedByteCount)
+        case .leases(let leases):
+            .init(
+                byteCount: leases.count * Self.leaseByteCount,
+                memoryByteCount: leases.count * (Self.leaseByteCount + Self.sortedLeaseByteCount))
+        }
+    }
 
     /// Sorts and encodes the list, on any thread.
     func response(revision: Int64) -> EncodedResponse {
