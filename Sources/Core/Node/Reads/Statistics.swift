@@ -14,7 +14,7 @@ package final class Statistics: Component {
 
     private static let sampleNanoseconds: UInt64 = 10_000_000_000
     private static let windowNanoseconds: UInt64 = 60_000_000_000
-    /// Maximum number of requests that wait for the one in progress.
+    /// Number of waiting requests from which on the queue is full.
     private static let maxWaitingCount = 15
 
     private let state: NodeState
@@ -22,7 +22,8 @@ package final class Statistics: Component {
     private var samples: Deque<Sample>
     /// Only one request has a job, because each snapshot of the index can grow to a whole copy.
     private var hasJob = false
-    private var waiting = Deque<(request: PrefixesRequest, sender: Sender, token: RequestToken)>()
+    private var waiting = FairQueue<(request: PrefixesRequest, sender: Sender, token: RequestToken)>(
+        maxByteCount: maxWaitingCount * Limits.callByteCount)
 
     init(_ state: NodeState) {
         self.state = state
@@ -43,18 +44,17 @@ package final class Statistics: Component {
             hasJob = true
             return state.emit(.read(.prefixes(token, current, request)))
         }
-        guard waiting.count < Self.maxWaitingCount else { throw .overloaded }
-        waiting.append((request, sender, token))
+        for rejected in waiting.add((request, sender, token), token, client: state.clientName(token)) {
+            state.reject(rejected.token, .overloaded)
+        }
     }
 
-    func cancel(_ token: RequestToken) {
-        if !waiting.isEmpty { waiting.removeAll { $0.token == token } }
-    }
+    func cancel(_ token: RequestToken) { waiting.remove(token) }
 
     func computed(_ token: RequestToken, _ response: EncodedResponse) {
         assertAlways(exchange(&hasJob, with: false), "every result has a job")
         state.respond(token, .success(response))
-        while !hasJob, let next = waiting.popFirst() {
+        while !hasJob, let next = waiting.next() {
             do { try prefixes(next.request, from: next.sender, next.token) } catch { state.reject(next.token, error) }
         }
     }
