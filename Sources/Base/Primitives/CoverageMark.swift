@@ -167,6 +167,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case statisticsSampleExpired
     /// A sorted range dropped the candidates beyond its limit.
     case mvccCandidatesDropped
+    /// The response to a long range continued in a new buffer.
+    case mvccResponseSegmentBegan
     /// A watch was created with a start revision before the compacted one.
     case watchCompactedAtCreation
     /// A compaction removed revisions that a watcher still had to read.

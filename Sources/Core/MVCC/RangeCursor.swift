@@ -37,7 +37,7 @@ package struct RangeCursor: ~Copyable, Sendable {
     var matchedCount: Int64 = 0
     var emittedCount: Int64 = 0
     var candidates = SortedRuns()
-    /// The response so far. It has loans only if a `PinnedRange` lends records.
+    /// The response so far. It has lent records only in a pinned read.
     package internal(set) var body = SplicedBytes()
 
     init(_ request: RangeRequest, revision: Int64, headerRevision: Int64, totalCount: Int64?) {
@@ -138,19 +138,27 @@ package struct RangeCursor: ~Copyable, Sendable {
         return byteCount / Int(emittedCount) * Int(maxRecordCount)
     }
 
-    /// Reserves memory for the rest of the response, estimated from the number of keys and the size of the records so
-    /// far. Growing the buffer in small steps would copy a large response several times.
-    package mutating func reserveRemainingBytes() {
+    /// Reserves memory for further slices. Growing the buffer in small steps would copy a response several times, and
+    /// the copy of a long one would need memory outside its charge. It therefore consists of segments.
+    package mutating func reserveRemainingBytes(for slice: RangeBudget) {
+        let sliceByteCount = min(slice.byteCount, RangeBudget.slice.byteCount)
+        let segmentByteCount = Self.slicesPerSegment * sliceByteCount
         // A slice may exceed its budget by one record.
-        let hasRoomForSlice = body.copied.capacity - body.copied.count > 2 * RangeBudget.slice.byteCount
-        guard !hasRoomForSlice, let expectedByteCount = extrapolated(body.copied.count) else { return }
+        guard body.copied.capacity - body.copied.count <= 2 * sliceByteCount else { return }
+        guard 2 * body.copied.count < segmentByteCount else {
+            reached(.mvccResponseSegmentBegan)
+            return body.beginSegment(capacity: segmentByteCount)
+        }
+        guard let expectedByteCount = extrapolated(body.copied.count) else { return }
         // Later records may be much shorter. `finish` then frees the unused memory.
         let byteCount = min(expectedByteCount + expectedByteCount / 8, body.copied.count * Self.maxGrowthFactor)
-        if byteCount > body.copied.capacity { body.copied.reserveCapacity(byteCount) }
+        body.copied.reserveCapacity(min(byteCount, segmentByteCount))
     }
 
     /// Maximum ratio of the reserved memory to the response so far.
     private static let maxGrowthFactor = 16
+    /// A segment of the usual slices has 6 MiB.
+    private static let slicesPerSegment = 24
 
     /// Completes the response: appends the fields after the records.
     mutating func finish() {

@@ -104,7 +104,7 @@ package final class PinnedTxn: RangeSource, @unchecked Sendable {
     ///
     /// - Throws: `FutureRev` or `Compacted`.
     package func step(budget: RangeBudget) throws(MVCCError) -> Bool {
-        cursor.range?.reserveRemainingBytes()
+        cursor.range?.reserveRemainingBytes(for: budget)
         return try advance(&cursor, budget: budget)
     }
 

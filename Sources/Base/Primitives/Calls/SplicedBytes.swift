@@ -22,7 +22,7 @@ package struct SplicedBytes: Sendable {
     private var loans: [Loan] = []
     package private(set) var lentByteCount = 0
 
-    /// The storage of appended strings, to which some loans refer.
+    /// The storage of appended strings and of earlier segments, to which some loans refer.
     private var kept: [Bytes] = []
     private var keptByteCount = 0
 
@@ -35,15 +35,12 @@ package struct SplicedBytes: Sendable {
 
     /// Appends another string. A long one keeps its storage, so that the total is never copied.
     package mutating func append(_ other: SplicedBytes) {
-        let (start, isShort) = (copied.count, other.copied.count < Self.minKeptByteCount)
-        if isShort {
+        if other.copied.count < Self.minKeptByteCount {
+            let start = copied.count
             copied += other.copied
             for loan in other.loans { unsafe loans.append(Loan(offset: start + loan.offset, bytes: loan.bytes)) }
         } else {
-            // The addresses stay valid, because the storage is retained and never changed.
-            unsafe other.forEachPart { unsafe loans.append(Loan(offset: start, bytes: $0)) }
-            kept.append(other.copied)
-            keptByteCount += other.copied.count
+            keep(other)
         }
         kept += other.kept
         keptByteCount += other.keptByteCount
@@ -54,6 +51,25 @@ package struct SplicedBytes: Sendable {
     package mutating func append(lent bytes: UnsafeRawBufferPointer) {
         unsafe loans.append(Loan(offset: copied.count, bytes: bytes))
         lentByteCount += bytes.count
+    }
+
+    /// Continues in new storage for a number of bytes, so that further growth never copies the string so far.
+    package mutating func beginSegment(capacity: Int) {
+        let firstInside = loans.partitioningIndex { $0.offset > 0 }
+        var ended = SplicedBytes(exchange(&copied, with: []))
+        ended.loans = Array(loans[firstInside...])
+        loans.removeSubrange(firstInside...)
+        keep(ended)
+        copied.reserveCapacity(capacity)
+    }
+
+    /// Appends the parts of a string as loans. Their addresses stay valid, because its own storage is retained and
+    /// never changed.
+    private mutating func keep(_ other: SplicedBytes) {
+        let start = copied.count
+        unsafe other.forEachPart { unsafe loans.append(Loan(offset: start, bytes: $0)) }
+        kept.append(other.copied)
+        keptByteCount += other.copied.count
     }
 
     /// Frees reserved memory if there is more of it than growth by doubling leaves. It is resident if the C library
@@ -68,7 +84,7 @@ package struct SplicedBytes: Sendable {
         unsafe copied.withUnsafeBytes { copied in
             var start = 0
             for loan in loans {
-                unsafe visit(UnsafeRawBufferPointer(rebasing: copied[start..<loan.offset]))
+                if start < loan.offset { unsafe visit(UnsafeRawBufferPointer(rebasing: copied[start..<loan.offset])) }
                 unsafe visit(loan.bytes)
                 start = loan.offset
             }

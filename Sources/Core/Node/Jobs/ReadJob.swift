@@ -75,7 +75,7 @@ package struct RangeJob: Sendable {
                 if let maxRecordCount {
                     budget.recordCount = maxRecordCount - Int(range.cursor.recordCount)
                 } else {
-                    range.cursor.reserveRemainingBytes()
+                    range.cursor.reserveRemainingBytes(for: slice)
                 }
                 guard budget.recordCount > 0, try !range.step(budget: budget) else { break }
             }

@@ -6,7 +6,7 @@ import Testing
 @testable import MVCC
 @testable import Node
 
-/// The snapshots of the key index that ranges keep.
+/// The memory that ranges need beside their responses.
 extension LongRangeTests {
     @Test func rangesKeepNoOldIndex() throws {
         let member = try member()
@@ -43,5 +43,43 @@ extension LongRangeTests {
         #expect(values.dropLast().allSatisfy { $0 == (0..<Self.keyCount).map { [UInt8($0)] } })
         #expect(values.last == Array(repeating: [255], count: Self.keyCount))
         #expect(member.node.store.openViewCount == viewCount && member.node.responses.usedByteCount == 0)
+    }
+
+    /// The first records suggest a much shorter response. Every seventh record is lent.
+    @Test(arguments: [false, true]) func aLongResponseIsNotCopiedWhileItGrows(isTxn: Bool) throws {
+        let member = try member {
+            $0.rangeSlice = RangeBudget(byteCount: 1000, keyCount: 10_000)
+            $0.responses.lendingByteCount = 1000
+        }
+        let values = (0..<800).map { Bytes(repeating: UInt8($0 % 251), count: $0 % 7 == 0 ? 1000 : $0) }
+        for (number, value) in values.enumerated() { member.put("a \(1000 + number)", value) }
+        member.commit()
+        member.unsent = []
+        var request = RangeRequest()
+        (request.key, request.rangeEnd, request.serializable) = (Bytes(text: "a"), Bytes(text: "b"), true)
+        var txn = TxnRequest()
+        txn.success = [RequestOp()]
+        txn.success[0].request = .range(request)
+        if isTxn {
+            member.node.reads.readOnlyTxn(txn, isSerializable: true, member.token())
+        } else {
+            member.node.reads.range(request, member.token())
+        }
+        member.pump()
+        var longestByteCount = 0
+        while let job = member.readJobs.first {
+            if case .range(let job) = job {
+                longestByteCount = max(longestByteCount, job.range.cursor.body.copied.count)
+            }
+            member.runReader()
+        }
+        let body = try #require(member.unsent?.first).response.body
+        #expect(longestByteCount < 50_000 && body.count > 300_000 && body.lentByteCount > 0)
+        let ranges =
+            isTxn
+            ? try TxnResponse(decoding: body.joined()).responses.compactMap {
+                if case .range(let range)? = $0.response { range } else { nil }
+            } : [try RangeResponse(decoding: body.joined())]
+        #expect(ranges.map { $0.kvs.map(\.value) } == [values])
     }
 }
