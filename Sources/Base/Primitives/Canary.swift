@@ -103,6 +103,8 @@
     case lookUpsIgnoreHistory
     /// A compare of a range in a read-only transaction ignores the keys after its first slice.
     case compareEndsWithSlice
+    /// A long range continues with the current index after a compaction has passed its revision.
+    case rangesUseCompactedIndex
 
     // MARK: Watches
 

@@ -167,6 +167,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case statisticsSampleExpired
     /// A sorted range dropped the candidates beyond its limit.
     case mvccCandidatesDropped
+    /// A compaction passed the revision of a long range between two of its jobs.
+    case mvccPinnedRangeCompacted
     /// The response to a long range continued in a new buffer.
     case mvccResponseSegmentBegan
     /// A watch was created with a start revision before the compacted one.

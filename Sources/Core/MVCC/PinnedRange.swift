@@ -156,7 +156,10 @@ extension MVCCStore {
     /// Gives a pinned range a snapshot of the current index, unless a compaction has passed its revision. An old
     /// snapshot keeps each leaf that has changed since, up to a copy of the whole index.
     package func renewIndex(of range: PinnedRange) {
-        if range.cursor.revision >= compactedRevision { range.setIndex(index) }
+        guard range.cursor.revision >= compactedRevision || Canary.rangesUseCompactedIndex.isChosen else {
+            return reached(.mvccPinnedRangeCompacted)
+        }
+        range.setIndex(index)
     }
 
     package func release(_ range: PinnedRange) { store.release(range.records) }

@@ -83,6 +83,9 @@ package struct NodeSettings: Sendable {
     package var compactionPauseNanoseconds: UInt64 = 10_000_000
     /// The part of a range that the loop thread reads. Another thread reads the rest.
     package var rangeSlice = RangeBudget.slice
+    /// Number of such slices per job: few enough that other ranges wait only milliseconds, and enough for a typical
+    /// page of a Kubernetes list.
+    package var jobSliceCount = 16
     package var responses = ResponseSettings()
     /// Number of records of a compaction that the loop thread reads, in about 0.3 ms. Another thread reads the rest.
     package var compactionSliceCount = 100

@@ -51,26 +51,23 @@ package enum ReadJob: Sendable {
 
 /// The next slices of a long range.
 package struct RangeJob: Sendable {
-    /// Number of slices per job: few enough that other ranges wait only milliseconds, and enough for a typical page of
-    /// a Kubernetes list.
-    fileprivate static let sliceCount = 16
-
     let token: RequestToken
     let range: PinnedRange
     let slice: RangeBudget
+    let sliceCount: Int
     /// Start time of the range, by the stopwatch of `NodeMeasurements`.
     var start: UInt64 = 0
     /// Number of records in the response at which a stream's chunk ends; nil for a unary range.
     var maxRecordCount: Int?
 
     /// Approximate maximum of the bytes that the job adds to the response.
-    var maxByteCount: Int { Self.sliceCount * slice.byteCount }
+    var maxByteCount: Int { sliceCount * slice.byteCount }
 
     /// Reads the slices. Returns nil unless the range has failed.
     fileprivate func run() -> MVCCError? {
         do throws(MVCCError) {
             var budget = slice
-            for _ in 0..<Self.sliceCount {
+            for _ in 0..<sliceCount {
                 // A stream reserves nothing, because thousands can wait with a part of their chunks.
                 if let maxRecordCount {
                     budget.recordCount = maxRecordCount - Int(range.cursor.recordCount)
@@ -97,6 +94,7 @@ package struct TxnJob: Sendable {
     let token: RequestToken
     let txn: PinnedTxn
     let slice: RangeBudget
+    let sliceCount: Int
     let stage: Stage
 
     /// Large transactions wait for each other's responses, but not for the many short ones.
@@ -105,7 +103,7 @@ package struct TxnJob: Sendable {
     /// Reads the slices. Returns nil unless the transaction has failed.
     fileprivate func run() -> MVCCError? {
         do throws(MVCCError) {
-            for _ in 0..<RangeJob.sliceCount where try txn.step(budget: slice) { break }
+            for _ in 0..<sliceCount where try txn.step(budget: slice) { break }
             return nil
         } catch {
             return error

@@ -138,7 +138,10 @@ package final class LongRanges: Component {
         let pinned = state.mvcc.pin(cursor)
         pinned.lender.minByteCount = state.responses.lendingByteCount(for: read.token)
         pending[read.token] = read
-        run(RangeJob(token: read.token, range: pinned, slice: state.settings.rangeSlice, start: read.start))
+        run(
+            RangeJob(
+                token: read.token, range: pinned, slice: state.settings.rangeSlice,
+                sliceCount: state.settings.jobSliceCount, start: read.start))
     }
 
     private func run(_ job: RangeJob) {

@@ -247,7 +247,7 @@ package final class RangeStreams: Component {
         guard stream.cursor.revision >= state.mvcc.compactedRevision else { throw .etcd(.compacted) }
         let job = RangeJob(
             token: token, range: state.mvcc.pin(stream.cursor.take()), slice: state.settings.rangeSlice,
-            maxRecordCount: stream.maxRecordCount)
+            sliceCount: state.settings.jobSliceCount, maxRecordCount: stream.maxRecordCount)
         jobCount += 1
         state.emit(.read(.rangeChunk(job)))
     }

@@ -66,7 +66,8 @@ final class ReadOnlyTxns: Component {
         } else if job.txn.cursor.isDone {
             return respond(job)
         } else if job.stage == .large || large.isFree && hasBudget {
-            return run(TxnJob(token: job.token, txn: job.txn, slice: job.slice, stage: .large))
+            return run(
+                TxnJob(token: job.token, txn: job.txn, slice: job.slice, sliceCount: job.sliceCount, stage: .large))
         } else {
             reached(.nodeLongTxnWaited)
             wait(job.token, in: .large)
@@ -108,7 +109,9 @@ final class ReadOnlyTxns: Component {
     private func job(_ cursor: consuming TxnCursor, _ token: RequestToken, _ stage: TxnJob.Stage) -> TxnJob {
         let txn = state.mvcc.pin(cursor)
         txn.lender.minByteCount = state.responses.lendingByteCount(for: token)
-        return TxnJob(token: token, txn: txn, slice: state.settings.rangeSlice, stage: stage)
+        return TxnJob(
+            token: token, txn: txn, slice: state.settings.rangeSlice, sliceCount: state.settings.jobSliceCount,
+            stage: stage)
     }
 
     private func run(_ job: TxnJob) {

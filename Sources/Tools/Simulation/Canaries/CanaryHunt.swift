@@ -26,6 +26,7 @@ package struct CanaryHunt: Sendable {
     private static let smallLogs = "segment-bytes=4000,kept-segments=1,snapshot-entries=5"
     /// Members that were down need entries that the leader has already compacted.
     private static let manySnapshots = "catch-up-entries=1,snapshot-entries=5"
+    private static let watchedSnapshots = "\(manySnapshots),watches=5"
     private static let damagedSnapshots = "\(manySnapshots),members=3,disks.damaged-snapshots=50,requests=2000"
     private static let frequentFaults = "members=3,faults.change-members=0,fault-interval-nanoseconds=1000000000"
     private static let changingMembers = "members=3,faults.change-members=100,faults.crash=60"
@@ -111,12 +112,12 @@ package struct CanaryHunt: Sendable {
         case .readsAreNotConfirmed, .usageKeepsReplacedRecords, .applyDependsOnRequester: Self(.cluster, 10)
         case .replacedRequestsApplied: Self(.cluster, 10, "members=3,requests=600,faults.isolate-leader=100")
         case .compareEndsWithSlice, .staleIndexTrusted, .lentViewsReleasedEarly: Self(.member, 30, "large-keys=1")
+        case .rangesUseCompactedIndex: Self(.member, 30, "large-keys=1,compactions=100")
         case .watcherSkippedAtCompaction: Self(.member, 100, "compactions=40,watches=6")
         case .watcherOutlivesCompaction, .deferredRevisionSkipped, .groupedWatchersMissEvents: Self(.member, 30)
         case .heldEventsExceedLimit: Self(.member, 30, "value-bytes=40000,watches=3")
         case .progressOvertakesEvents, .eventsOvertakeProgress, .futureWatchSendsEarly: Self(.member, 10)
-        case .watchersSkipInstalledChanges, .watchersRepeatInstalledChanges:
-            Self(.cluster, 10, "\(manySnapshots),watches=5")
+        case .watchersSkipInstalledChanges, .watchersRepeatInstalledChanges: Self(.cluster, 10, watchedSnapshots)
         case .waitingRevocationsIgnored: Self(.cluster, 60, waitingLeases)
         case .leaseRevokeByStaleLeader, .staleLeadersRevokeLeases, .renewalsOvertake: Self(.cluster, 20)
         case .leaseKeysOutdated: Self(.cluster, 60, "leases=8,\(slowFollowers)")

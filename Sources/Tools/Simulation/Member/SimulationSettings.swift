@@ -108,6 +108,8 @@ package struct SimulationSettings: Equatable, Sendable {
         settings.applySliceNanoseconds = sliceEntryCount * SimulatedMember.entryNanoseconds
         guard largeKeyCount > 0 else { return settings }
         settings.rangeSlice.keyCount = largeKeyCount
+        settings.rangeSlice.byteCount = 200 * largeKeyCount
+        settings.jobSliceCount = largeKeyCount
         settings.compactionSliceCount = largeKeyCount
         settings.indexFileRecordCount = largeKeyCount
         settings.indexFileIntervalNanoseconds = 3 * commitIntervalNanoseconds
