@@ -142,7 +142,7 @@ package struct RangeCursor: ~Copyable, Sendable {
     /// the copy of a long one would need memory outside its charge. It therefore consists of segments.
     package mutating func reserveRemainingBytes(for slice: RangeBudget) {
         let sliceByteCount = min(slice.byteCount, RangeBudget.slice.byteCount)
-        let segmentByteCount = Self.slicesPerSegment * sliceByteCount
+        let segmentByteCount = max(Self.slicesPerSegment * sliceByteCount, Self.minSegmentByteCount)
         // A slice may exceed its budget by one record.
         guard body.copied.capacity - body.copied.count <= 2 * sliceByteCount else { return }
         guard 2 * body.copied.count < segmentByteCount else {
@@ -159,6 +159,8 @@ package struct RangeCursor: ~Copyable, Sendable {
     private static let maxGrowthFactor = 16
     /// A segment of the usual slices has 6 MiB.
     private static let slicesPerSegment = 24
+    /// Each segment is also charged for its description.
+    private static let minSegmentByteCount = 4096
 
     /// Completes the response: appends the fields after the records.
     mutating func finish() {
