@@ -1,3 +1,5 @@
+internal import Primitives
+
 /// The names that an authority may certify (RFC 5280, 4.2.1.10), with the rules of Go 1.26
 /// (`crypto/x509/constraints.go`). They restrict only alternative names, never the subject.
 struct NameConstraints {

@@ -1,6 +1,5 @@
 internal import Platform
 internal import Primitives
-internal import X509
 
 /// The check that a member connects from an address of a host name in its certificate (etcd v3.6
 /// `client/pkg/transport/listener_tls.go`, `isHostInDNS`).

@@ -1,7 +1,6 @@
 internal import COpenSSL
 package import Environment
 package import Primitives
-internal import X509
 
 /// A certificate that a server generates for itself (`--auto-tls`, `--peer-auto-tls`), with the properties of etcd's
 /// (etcd v3.6 `client/pkg/transport/listener.go`, `SelfCert`).
