@@ -160,7 +160,7 @@ private func responses(_ input: Bytes) {
     if let report = ProbingReport(input) {
         assertAlways(ProbingReport(report.body) == report, "encoding and decoding preserve the report")
     }
-    _ = PeerURL(input)
+    if let url = PeerURL(input) { assertAlways(PeerURL(url.text) != nil, "a stored URL is valid") }
 }
 
 /// Decodes a configuration change, as in a log entry.

@@ -1,10 +1,10 @@
 package import Primitives
 
 /// A peer URL as accepted by etcd when a client adds a member: `http://host:port` or `https://host:port` without a
-/// path, or any `unix:` or `unixs:` URL (etcd v3.6 `client/pkg/types/urls.go`). Syntax and normalization follow Go's
-/// `net/url`.
+/// path, or any `unix:` or `unixs:` URL (etcd v3.6 `client/pkg/types/urls.go`). The syntax is that of `net/url` in Go
+/// 1.25. An etcd member crashes if the list of members has a URL that it cannot parse.
 package struct PeerURL: Equatable, Sendable {
-    /// The URL as written by Go: with a lower-case scheme, and with non-ASCII characters in the host escaped.
+    /// The URL with Go's scheme and host: the former in lower case, the latter with non-ASCII characters escaped.
     package let text: Bytes
 
     /// Parses a URL. Returns nil if it is invalid.
@@ -15,21 +15,18 @@ package struct PeerURL: Equatable, Sendable {
         guard Self.isWellEscaped(fragment ?? []), let colon = beforeFragment.firstIndex(of: UInt8(ascii: ":")),
             let scheme = Self.scheme(beforeFragment[..<colon])
         else { return nil }
-        let afterScheme = beforeFragment[(colon + 1)...]
-        switch scheme.text {
-        case "http", "https":
-            let (hierarchy, _) = Self.cut(afterScheme, at: UInt8(ascii: "?"))
-            let rest = afterScheme[hierarchy.endIndex...]
-            guard let authority = Self.authority(hierarchy) else { return nil }
-            // Go omits an empty fragment.
-            let end = fragment.map { $0.isEmpty ? [] : Bytes(text: "#") + $0 } ?? []
-            self.text = scheme + Bytes(text: "://") + authority + rest + end
-        case "unix", "unixs":
-            guard Self.isWellEscaped(Self.cut(afterScheme, at: UInt8(ascii: "?")).before) else { return nil }
-            self.text = scheme + trimmed[colon...]
-        default:
-            return nil
-        }
+        let isSocket = ["unix", "unixs"].contains(scheme.text)
+        guard isSocket || ["http", "https"].contains(scheme.text) else { return nil }
+        let (hierarchy, _) = Self.cut(beforeFragment[(colon + 1)...], at: UInt8(ascii: "?"))
+        let slashes = hierarchy.prefix(hierarchy.starts(with: "//".utf8) ? 2 : 0)
+        let authority = hierarchy[slashes.endIndex...].prefix { !slashes.isEmpty && $0 != UInt8(ascii: "/") }
+        let path = hierarchy[authority.endIndex...]
+        guard isSocket ? Self.isWellEscaped(path) : path.isEmpty,
+            let normalized = Self.authority(authority, isSocket: isSocket)
+        else { return nil }
+        // Go omits an empty fragment.
+        let end = trimmed[path.startIndex...].dropLast(fragment?.isEmpty == true ? 1 : 0)
+        self.text = scheme + [UInt8(ascii: ":")] + slashes + normalized + end
     }
 
     /// Parses the URLs of a new member and returns them normalized and sorted.
@@ -42,10 +39,11 @@ package struct PeerURL: Equatable, Sendable {
     // MARK: Components
 
     private static func trimmed(_ text: Bytes) -> Bytes {
-        func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || (0x09...0x0d).contains(byte) }
-        guard let first = text.firstIndex(where: { !isSpace($0) }), let last = text.lastIndex(where: { !isSpace($0) })
-        else { return [] }
-        return Bytes(text[first...last])
+        func spaceByteCount(_ scalars: some Sequence<Unicode.Scalar>) -> Int {
+            scalars.lazy.prefix(while: \.properties.isWhitespace).reduce(0) { $0 + UTF8.width($1) }
+        }
+        let scalars = text.text.unicodeScalars
+        return Bytes(text.dropFirst(spaceByteCount(scalars)).dropLast(spaceByteCount(scalars.reversed())))
     }
 
     private static func cut(
@@ -84,63 +82,50 @@ package struct PeerURL: Equatable, Sendable {
 
     // MARK: Host and port
 
-    /// Parses the part after the scheme and its colon. It must consist of `//`, an optional user, a host and a port,
-    /// without a path.
-    private static func authority(_ hierarchy: ArraySlice<UInt8>) -> Bytes? {
-        guard hierarchy.starts(with: "//".utf8) else { return nil }
-        let authority = hierarchy.dropFirst(2)
-        guard !authority.contains(UInt8(ascii: "/")) else { return nil }
-        guard let at = authority.lastIndex(of: UInt8(ascii: "@")) else { return host(authority) }
-        let user = authority[..<at]
+    /// Parses an optional user, a host and a port. Returns nil if the text is invalid.
+    private static func authority(_ text: ArraySlice<UInt8>, isSocket: Bool) -> Bytes? {
+        let user = text[..<(text.lastIndex(of: UInt8(ascii: "@")).map { $0 + 1 } ?? text.startIndex)]
         guard isWellEscaped(user),
-            user.allSatisfy({ isLetter($0) || isDigit($0) || "-._:~!$&'()*+,;=%@".utf8.contains($0) }),
-            let host = host(authority[(at + 1)...])
+            user.allSatisfy({ isLetter($0) || isDigit($0) || "-._~!$&'()*+,;=:%@".utf8.contains($0) })
         else { return nil }
-        return user + [UInt8(ascii: "@")] + host
+        let address = text[user.endIndex...]
+        let colon = address.last == UInt8(ascii: "]") ? nil : address.lastIndex(of: UInt8(ascii: ":"))
+        let (name, port) = (address[..<(colon ?? address.endIndex)], address[(colon ?? address.endIndex)...])
+        guard isSocket || !port.isEmpty, port.dropFirst().allSatisfy(isDigit) else { return nil }
+        if name.first == UInt8(ascii: "[") { return isBracketedAddress(name) ? Bytes(text) : nil }
+        guard isSocket || !name.contains(UInt8(ascii: ":")) else { return nil }
+        return escapedHost(name).map { user + $0 + port }
     }
 
-    /// Parses `name:port` or `[address]:port`, where the port may be empty. Returns nil if the text is invalid.
-    private static func host(_ text: ArraySlice<UInt8>) -> Bytes? {
-        guard let colon = text.lastIndex(of: UInt8(ascii: ":")), text[(colon + 1)...].allSatisfy(isDigit) else {
-            return nil
-        }
-        var name = text[..<colon]
-        var isAddress = false
-        if name.first == UInt8(ascii: "[") {
-            guard name.last == UInt8(ascii: "]"), name.count > 1 else { return nil }
-            name = name.dropFirst().dropLast()
-            isAddress = true
-        } else if name.contains(UInt8(ascii: ":")) {
-            return nil
-        }
-        guard !name.contains(UInt8(ascii: "[")), !name.contains(UInt8(ascii: "]")),
-            let escaped = escapedHost(name, isAddress: isAddress)
-        else { return nil }
-        return isAddress
-            ? [UInt8(ascii: "[")] + escaped + [UInt8(ascii: "]")] + text[colon...] : escaped + text[colon...]
+    /// Returns whether a host is an IPv6 address in brackets, with an optional zone after `%25`.
+    private static func isBracketedAddress(_ host: ArraySlice<UInt8>) -> Bool {
+        let (address, zone) = cut(host.dropFirst().dropLast(), at: UInt8(ascii: "%"))
+        guard host.last == UInt8(ascii: "]"), address.contains(UInt8(ascii: ":")), IPAddress(text: address) != nil
+        else { return false }
+        guard let zone else { return true }
+        // etcd cannot read the escapes that it writes for other characters of a zone.
+        return zone.starts(with: "25".utf8) && zone.count > 2 && zone.allSatisfy(isHostCharacter)
     }
 
-    /// Returns a host name with non-ASCII characters escaped. It must not contain escaped ASCII characters, except
-    /// `%25` before the zone of an IPv6 address.
-    private static func escapedHost(_ name: ArraySlice<UInt8>, isAddress: Bool) -> Bytes? {
+    private static func isHostCharacter(_ byte: UInt8) -> Bool {
+        isLetter(byte) || isDigit(byte) || "-_.~!$&'()*+,;=:<>\"".utf8.contains(byte)
+    }
+
+    /// Returns a host name with non-ASCII characters escaped. It must not contain escaped ASCII characters, except `%`.
+    private static func escapedHost(_ name: ArraySlice<UInt8>) -> Bytes? {
         var escaped: Bytes = []
         var position = name.startIndex
         while position < name.endIndex {
             var byte = name[position]
             if byte == UInt8(ascii: "%") {
-                guard let value = escapedByte(name, at: position) else { return nil }
-                guard value >= 0x80 || (isAddress && value == UInt8(ascii: "%")) else { return nil }
+                guard let value = escapedByte(name, at: position), value >= 0x80 || value == byte else { return nil }
                 byte = value
                 position += 2
-            } else if byte < 0x80 {
-                guard isLetter(byte) || isDigit(byte) || "-_.~!$&'()*+,;=:<>\"".utf8.contains(byte) else { return nil }
+            } else if byte < 0x80, !isHostCharacter(byte) {
+                return nil
             }
             position += 1
-            if byte < 0x80 && byte != UInt8(ascii: "%") {
-                escaped.append(byte)
-            } else {
-                escaped += Bytes(text: "%" + (byte < 0x10 ? "0" : "") + String(byte, radix: 16, uppercase: true))
-            }
+            escaped += isHostCharacter(byte) ? [byte] : Bytes(text: "%" + String(byte, radix: 16, uppercase: true))
         }
         return escaped
     }
