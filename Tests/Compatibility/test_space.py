@@ -47,6 +47,9 @@ def test_the_reserve_and_free_pages():
     with Server(flags=["--quota-backend-bytes", str(2 * QUOTA), "--quota-reserve-percent", "50", "--quota-counts-used-space"]) as server, server.client() as client:
         fill(client, lambda number: b"k%d" % number)
         client.call("KV/Put", key=b"leader", value=bytes(900), lease=client.call("Lease/LeaseGrant", TTL=60)["ID"])
+        rewrite = {"key": b"k0", "ignore_value": True}
+        for error in (client.rejection("KV/Put", **rewrite), client.rejection("KV/Txn", success=[{"request_put": rewrite}])):
+            assert "database space exceeded" in (error or "")
         assert not client.call("Maintenance/Alarm").get("alarms")
         client.call("KV/Compact", revision=client.call("KV/DeleteRange", key=b"k", range_end=b"l")["header"]["revision"], physical=True)
         assert client.call("Maintenance/Status")["dbSize"] > QUOTA - len(VALUE)

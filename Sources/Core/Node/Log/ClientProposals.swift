@@ -207,12 +207,17 @@ package final class QuotaGuard {
     /// alarm is raised on all members, unless too many requests wait for that. A client that lacks credentials raises
     /// no alarm.
     ///
-    /// - Parameter cost: The size in bytes, as estimated by `QuotaCost`.
-    package func admits(cost: Int, from sender: @autoclosure () -> Sender, _ token: RequestToken) -> Bool {
+    /// - Parameters:
+    ///   - cost: The size in bytes, as estimated by `QuotaCost`.
+    ///   - rewritesValues: Whether the request has `ignore_value`. It then counts as large, because the length of a
+    ///     value must not be revealed before the permissions are checked.
+    package func admits(
+        cost: Int, rewritesValues: Bool = false, from sender: @autoclosure () -> Sender, _ token: RequestToken
+    ) -> Bool {
         let quota = state.applier.settings.quota
         let byteCount = quota.byteCount(of: state.store)
-        let reserve =
-            cost <= Self.smallCost ? 0 : Int(quota.limitByteCount ?? 0) / 100 * state.settings.space.reservePercent
+        let isSmall = cost <= Self.smallCost && !rewritesValues
+        let reserve = isSmall ? 0 : Int(quota.limitByteCount ?? 0) / 100 * state.settings.space.reservePercent
         if quota.admits(cost: cost, databaseByteCount: byteCount + reserve) {
             guard isExhaustedByPendingEntries(cost: cost) else { return true }
             state.reject(token, .tooManyRequests)
