@@ -15,4 +15,12 @@ import Testing
         #expect(try InitialCluster(parsing: "a=http://a:1,b=http://a:1").hasDuplicateURL)
         #expect(try InitialCluster(parsing: "a=http://a:1,b=http://a:1#").hasDuplicateURL)
     }
+
+    @Test func namesAreBytes() throws {
+        let names = ["a\u{600}", "e\u{301}", "\u{e9}", "\u{301}"]
+        let cluster = try InitialCluster(
+            parsing: names.enumerated().map { "\($1)=http://a:\($0)" }.joined(separator: ","))
+        #expect(names.map { cluster.urls(of: $0)?.map(\.port) } == [["0"], ["1"], ["2"], ["3"]])
+        #expect(cluster.urls(except: "\u{e9}").count == 3)
+    }
 }

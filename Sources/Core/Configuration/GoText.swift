@@ -21,8 +21,9 @@ package enum GoText {
         "[" + texts.map { quoted($0) }.joined(separator: " ") + "]"
     }
 
+    /// Splits a text at each comma, even if Swift regards that as a part of an adjacent character.
     package static func split(_ text: String) -> [String] {
-        text.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
+        text.unicodeScalars.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
     }
 
     private static let units: [(name: String, nanoseconds: UInt64)] = [

@@ -139,7 +139,7 @@ package struct Bootstrap {
     }
 
     private func ownID(in members: [InitialMember]) -> MemberID {
-        guard let own = members.first(where: { $0.name == node.name }) else {
+        guard let own = members.first(where: { $0.name.utf8.elementsEqual(node.name.utf8) }) else {
             unreachable("the cluster contains this member")
         }
         return MemberID(

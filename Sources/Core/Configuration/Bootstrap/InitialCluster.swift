@@ -10,6 +10,9 @@ package struct InitialCluster: Equatable, CustomStringConvertible {
         package var name: String
         /// Sorted by text.
         package var urls: [ServerURL]
+
+        /// Swift regards different spellings of a character as equal, unlike Go.
+        func hasName(_ other: String) -> Bool { name.utf8.elementsEqual(other.utf8) }
     }
 
     /// Sorted by name.
@@ -22,27 +25,29 @@ package struct InitialCluster: Equatable, CustomStringConvertible {
 
     /// Parses a list of members. Empty items are ignored.
     package init(parsing text: String) throws(BootstrapError) {
-        var urlsByName: [String: [ServerURL]] = [:]
-        for part in text.split(separator: ",") {
-            let pair = part.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+        var urlsByName: [Bytes: [ServerURL]] = [:]
+        for part in GoText.split(text) where !part.isEmpty {
+            let name = Bytes(part.utf8.prefix { $0 != UInt8(ascii: "=") })
             do throws(ConfigurationError) {
-                urlsByName[pair[0], default: []].append(
-                    try ServerURL((pair.count == 2 ? pair[1] : "").trimmingSpaces()))
+                let url = Bytes(part.utf8.dropFirst(name.count + 1)).text
+                urlsByName[name, default: []].append(try ServerURL(url.trimmingSpaces()))
             } catch {
                 throw BootstrapError("error setting up initial cluster: \(error)")
             }
         }
-        members = urlsByName.map { Entry(name: $0.key, urls: Self.sorted($0.value)) }.sorted { $0.name < $1.name }
+        members = urlsByName.sorted { $0.key.precedes($1.key) }.map {
+            Entry(name: $0.key.text, urls: Self.sorted($0.value))
+        }
     }
 
     private static func sorted(_ urls: [ServerURL]) -> [ServerURL] { urls.sorted { $0.text < $1.text } }
 
     /// Returns the URLs of a member, or nil if no member has this name.
-    package func urls(of name: String) -> [ServerURL]? { members.first { $0.name == name }?.urls }
+    package func urls(of name: String) -> [ServerURL]? { members.first { $0.hasName(name) }?.urls }
 
     /// Returns the sorted URLs of all members except one.
     package func urls(except name: String) -> [String] {
-        members.filter { $0.name != name }.flatMap(\.urls).map(\.text).sorted()
+        members.filter { !$0.hasName(name) }.flatMap(\.urls).map(\.text).sorted()
     }
 
     /// True if a URL occurs twice.
@@ -69,8 +74,7 @@ package struct InitialCluster: Equatable, CustomStringConvertible {
 extension InitialCluster {
     /// Checks that the cluster contains a member.
     package func checkContains(_ name: String) throws(BootstrapError) {
-        // Swift regards different spellings of a character as equal, unlike Go.
-        guard !members.contains(where: { $0.name.utf8.elementsEqual(name.utf8) }) else { return }
+        guard !members.contains(where: { $0.hasName(name) }) else { return }
         throw BootstrapError("couldn't find local name \(GoText.quoted(name)) in the initial cluster configuration")
     }
 
