@@ -2,9 +2,11 @@
 
 The expected behaviour is that of etcd 3.6.14, unless a test states otherwise. `--server` with etcd's path verifies it."""
 import contextlib
+import http.server
 import os
 import select
 import socket
+import threading
 import time
 from pathlib import Path
 from typing import Dict, Iterator, Optional, Sequence
@@ -412,3 +414,23 @@ def test_shutdown_with_peer_tls(tmp_path: Path) -> None:
         stopped.start()
         cluster.settle()
         check_shutdown("the leader", cluster.leader())
+
+
+def test_another_server_at_the_address_of_a_member() -> None:
+    """A member's 410 means that the receiver was removed."""
+    streams = []
+
+    class Gone(http.server.BaseHTTPRequestHandler):
+        def do_GET(self) -> None:  # pylint: disable=invalid-name
+            self.send_error(410)
+            if self.path.startswith("/raft/stream/"):
+                streams.append(self.path)
+
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Gone) as other, Server() as server, server.client() as client:
+        threading.Thread(target=other.serve_forever, daemon=True).start()
+        try:
+            client.call("Cluster/MemberAdd", peerURLs=[b"http://127.0.0.1:%d" % other.server_port], isLearner=True)
+            assert wait_until(lambda: len(streams) >= 10), server.log_tail()
+            client.call("KV/Put", key=b"k")
+        finally:
+            other.shutdown()

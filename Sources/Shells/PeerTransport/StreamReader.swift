@@ -248,7 +248,8 @@ final class StreamReaderHandler: ChannelInboundHandler, ChannelOutboundHandler {
     private func handleRejection(_ head: HTTPResponseHead, _ body: Bytes, _ context: ChannelHandlerContext) {
         let text = HTTPResponse.errorText(in: body)
         switch head.status.code {
-        case 410: end(.removed, context)
+        // Another server may have taken the address of a member.
+        case 410 where head.headers.contains(name: PeerHeader.version): end(.removed, context)
         case 404:
             let local = hub.identity.map { "\($0.memberID)" } ?? ""
             end(.rejected("peer \(peer) failed to find local node \(local)"), context)
