@@ -54,3 +54,13 @@ def test_the_reserve_and_free_pages():
         client.call("KV/Compact", revision=client.call("KV/DeleteRange", key=b"k", range_end=b"l")["header"]["revision"], physical=True)
         assert client.call("Maintenance/Status")["dbSize"] > QUOTA - len(VALUE)
         client.call("KV/Put", key=b"k", value=VALUE)
+
+
+def test_a_small_transaction_cannot_rewrite_values_into_the_reserve():
+    with Server(flags=["--quota-backend-bytes", str(2 * QUOTA), "--quota-reserve-percent", "50", "--quota-counts-used-space"]) as server, server.client() as client:
+        rewrites = [{"request_put": {"key": b"%d" % number, "ignore_value": True}} for number in range(30)]
+        for rewrite in rewrites:
+            client.call("KV/Put", key=rewrite["request_put"]["key"], value=bytes(1 << 20))
+        assert wait_until(lambda: client.call("Maintenance/Status")["dbSizeInUse"] > 30 << 20)
+        assert "database space exceeded" in (client.rejection("KV/Txn", success=rewrites) or "")
+        client.call("KV/Txn", success=rewrites[:5])

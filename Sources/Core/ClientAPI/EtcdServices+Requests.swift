@@ -104,10 +104,7 @@ extension EtcdServices {
     private func put(_ message: RawSpan, _ token: RequestToken) throws(EtcdError) {
         let request = try decode(PutRequest.self, message)
         // As in etcd, the quota is checked before the request is validated.
-        let cost = QuotaCost.of(request)
-        guard node.quota.admits(cost: cost, rewritesValues: request.ignoreValue, from: sender(token), token) else {
-            return
-        }
+        guard node.quota.admits(cost: QuotaCost.of(request), from: sender(token), token) else { return }
         try RequestChecks.check(request)
         let byteCount = estimatedByteCount(of: request, from: sender(token))
         guard try admit(.put, message, reading: byteCount, token) else { return }
@@ -124,8 +121,7 @@ extension EtcdServices {
 
     private func txn(_ message: RawSpan, _ token: RequestToken) throws(EtcdError) {
         let request = try decode(TxnRequest.self, message)
-        let (cost, rewritesValues) = (QuotaCost.of(request), request.rewrittenByteCount { _ in 1 } > 0)
-        guard node.quota.admits(cost: cost, rewritesValues: rewritesValues, from: sender(token), token) else { return }
+        guard node.quota.admits(cost: QuotaCost.of(request), from: sender(token), token) else { return }
         try RequestChecks.check(request, maxTxnOperations: settings.maxTxnOperationCount)
         let sender = sender(token)
         // An operation can take fifty times as much memory as on the wire.

@@ -41,6 +41,7 @@ package final class ClientProposals: Component {
             return state.reject(token, error)
         }
         if let error = responseRejection(of: operation, sender, token) { return state.reject(token, error) }
+        if rewritesIntoReserve(operation, sender) { return state.reject(token, .noSpace) }
         // The error about the size takes precedence.
         guard proposal.payload.count <= state.settings.maxRequestByteCount,
             mayDeleteTooManyKeys(operation, sender) || rejection(of: operation, proposal, sender) != nil
@@ -90,6 +91,22 @@ package final class ClientProposals: Component {
         }
         guard let error = state.responses.rejection(ofRecords: byteCount, for: token) else { return nil }
         return isPermitted(operation, sender) ? error : nil
+    }
+
+    /// Returns true if the values that a permitted request stores again with `ignore_value` would use the reserve of
+    /// the quota. `QuotaGuard` knows only the length of the request, as in etcd.
+    private func rewritesIntoReserve(_ operation: RaftOperation, _ sender: Sender) -> Bool {
+        guard state.settings.space.reservePercent > 0 else { return false }
+        let byteCount =
+            switch operation {
+            case .put(let request) where request.ignoreValue: state.mvcc.recordByteCount(of: request.key)
+            case .txn(let request): request.rewrittenByteCount(state.mvcc.recordByteCount)
+            default: 0
+            }
+        let (quota, reserve) = (state.applier.settings.quota, state.reservedByteCount(forCost: byteCount))
+        return reserve > 0
+            && !quota.admits(cost: byteCount, databaseByteCount: quota.byteCount(of: state.store) + reserve)
+            && isPermitted(operation, sender)
     }
 
     /// Maximum number of bytes that a transaction may rewrite with `ignore_value`. An entry is applied at once, so a
@@ -179,12 +196,20 @@ package final class ClientProposals: Component {
     }
 }
 
-/// Checks the size of the database before a request is proposed (etcd v3.6 `server/etcdserver/api/v3rpc/quota.go`).
-package final class QuotaGuard {
+extension NodeState {
     /// Maximum cost of a request that may use the reserve: a lease, a lock, or a leader election or compaction of
     /// Kubernetes.
     private static let smallCost = 1280
 
+    /// Returns the part of the quota that a request with this cost may not use. Both are in bytes.
+    fileprivate func reservedByteCount(forCost cost: Int) -> Int {
+        cost <= Self.smallCost
+            ? 0 : Int(applier.settings.quota.limitByteCount ?? 0) / 100 * settings.space.reservePercent
+    }
+}
+
+/// Checks the size of the database before a request is proposed (etcd v3.6 `server/etcdserver/api/v3rpc/quota.go`).
+package final class QuotaGuard {
     private let state: NodeState
     private let backend: Backend
     private let proposals: Proposals
@@ -207,17 +232,11 @@ package final class QuotaGuard {
     /// alarm is raised on all members, unless too many requests wait for that. A client that lacks credentials raises
     /// no alarm.
     ///
-    /// - Parameters:
-    ///   - cost: The size in bytes, as estimated by `QuotaCost`.
-    ///   - rewritesValues: Whether the request has `ignore_value`. It then counts as large, because the length of a
-    ///     value must not be revealed before the permissions are checked.
-    package func admits(
-        cost: Int, rewritesValues: Bool = false, from sender: @autoclosure () -> Sender, _ token: RequestToken
-    ) -> Bool {
+    /// - Parameter cost: The size in bytes, as estimated by `QuotaCost`.
+    package func admits(cost: Int, from sender: @autoclosure () -> Sender, _ token: RequestToken) -> Bool {
         let quota = state.applier.settings.quota
         let byteCount = quota.byteCount(of: state.store)
-        let isSmall = cost <= Self.smallCost && !rewritesValues
-        let reserve = isSmall ? 0 : Int(quota.limitByteCount ?? 0) / 100 * state.settings.space.reservePercent
+        let reserve = state.reservedByteCount(forCost: cost)
         if quota.admits(cost: cost, databaseByteCount: byteCount + reserve) {
             guard isExhaustedByPendingEntries(cost: cost) else { return true }
             state.reject(token, .tooManyRequests)
