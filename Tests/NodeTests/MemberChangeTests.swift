@@ -42,6 +42,15 @@ import Testing
         return try MemberAddResponse(decoding: #require(try member.reply(to: token)?.get()).body)
     }
 
+    @Test func anUpdateStoresNoWhiteSpaceAroundItsURLs() throws {
+        let member = try TestMember.ready()
+        let id = try MemberID(#require(learner(member).member).id)
+        let texts = ["HTTP://c:1\u{a0}", " http://b:1"]
+        _ = change(member) { $0.members.update(id, peerURLs: texts.map { Bytes(text: $0) }, $1) }
+        member.settle()
+        #expect(members(member) == [["HTTP://c:1", "http://b:1"]])
+    }
+
     @Test func aRemovedLearnerCannotBeAddedAgain() throws {
         let member = try TestMember.ready()
         let added = try learner(member)

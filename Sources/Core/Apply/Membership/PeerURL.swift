@@ -36,15 +36,16 @@ package struct PeerURL: Equatable, Sendable {
         return urls.sorted { $0.precedes($1) }
     }
 
-    // MARK: Components
-
-    private static func trimmed(_ text: Bytes) -> Bytes {
+    /// Returns a text without its leading and trailing white space.
+    package static func trimmed(_ text: Bytes) -> Bytes {
         func spaceByteCount(_ scalars: some Sequence<Unicode.Scalar>) -> Int {
             scalars.lazy.prefix(while: \.properties.isWhitespace).reduce(0) { $0 + UTF8.width($1) }
         }
         let scalars = text.text.unicodeScalars
         return Bytes(text.dropFirst(spaceByteCount(scalars)).dropLast(spaceByteCount(scalars.reversed())))
     }
+
+    // MARK: Components
 
     private static func cut(
         _ text: ArraySlice<UInt8>, at separator: UInt8

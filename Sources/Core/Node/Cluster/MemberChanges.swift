@@ -72,9 +72,10 @@ package final class MemberChanges: Component {
         change(.remove(id), token)
     }
 
-    /// Replaces the peer URLs of a member. The URLs are stored unchanged.
+    /// Replaces the peer URLs of a member. As in etcd, they are not normalized. Only white space around them is
+    /// removed, because it crashes etcd members.
     package func update(_ id: MemberID, peerURLs: [Bytes], _ token: RequestToken) {
-        change(.update(id, peerURLs: peerURLs), token)
+        change(.update(id, peerURLs: peerURLs.map(PeerURL.trimmed)), token)
     }
 
     /// Promotes a learner to a voter.
