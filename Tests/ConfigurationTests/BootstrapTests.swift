@@ -363,4 +363,12 @@ extension Bootstrap {
             }
         }
     }
+
+    @Test(arguments: ["[127.0.0.1]", "[localhost]", "${POD}.etcd", "a%41", "[::1%lo]", "a|b"])
+    func aNewClusterHasOnlyURLsThatEtcdCanRead(host: String) {
+        let founder = Member(name: "a", urls: "http://a:1", source: .members("a=http://a:1,b=http://\(host):1"))
+        #expect(throws: BootstrapError("error setting up initial cluster: parse \"http://\(host):1\": invalid URL")) {
+            try prepared(founder)
+        }
+    }
 }

@@ -151,6 +151,7 @@ struct NewMemberOptions: ParsableArguments {
         do {
             let peerURLs = try ServerURL.list(initialAdvertisePeerUrls)
             let cluster = try InitialCluster(parsing: initialCluster)
+            try cluster.checkURLs()
             try cluster.checkContains(name)
             let resolver = PatientResolver()
             let comparison = URLComparison { (host) throws(BootstrapError) in

@@ -129,6 +129,7 @@ package struct Bootstrap {
                 try ServiceDiscovery(evaluation: evaluation)
                     .members(domain: domain, suffix: suffix, name: node.name, peerURLs: peerURLs)
             }
+        if !isExisting { try cluster.checkURLs() }
         try cluster.checkContains(node.name)
         if !isExisting { try cluster.checkAdvertised(peerURLs, by: node.name, URLComparison(evaluation)) }
         try cluster.checkDuplicates()

@@ -72,6 +72,13 @@ package struct InitialCluster: Equatable, CustomStringConvertible {
 
 /// Checks of the flags of a new member (etcd v3.6 `server/config/config.go`, `VerifyBootstrap`).
 extension InitialCluster {
+    /// Checks that etcd can read the URLs of a new cluster. It would otherwise crash on the data of its members. An
+    /// existing cluster can have such URLs, because older releases accept more.
+    package func checkURLs() throws(BootstrapError) {
+        guard let url = members.flatMap(\.urls).first(where: { PeerURL(Bytes(text: $0.text)) == nil }) else { return }
+        throw BootstrapError("error setting up initial cluster: parse \(GoText.quoted(url.text)): invalid URL")
+    }
+
     /// Checks that the cluster contains a member.
     package func checkContains(_ name: String) throws(BootstrapError) {
         guard !members.contains(where: { $0.hasName(name) }) else { return }
