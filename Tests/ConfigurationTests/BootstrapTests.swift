@@ -92,6 +92,14 @@ import Testing
 
     // MARK: New cluster
 
+    @Test(arguments: ["[127.0.0.1]", "[localhost]", "${POD}.etcd", "a%41", "[::1%lo]", "a|b"])
+    func aNewClusterHasOnlyURLsThatEtcdCanRead(host: String) {
+        let founder = Member(name: "a", urls: "http://a:1", source: .members("a=http://a:1,b=http://\(host):1"))
+        #expect(throws: BootstrapError("error setting up initial cluster: parse \"http://\(host):1\": invalid URL")) {
+            try prepared(founder)
+        }
+    }
+
     @Test func allMembersComputeTheSameCluster() throws {
         for (name, host) in [("a", 1), ("b", 2), ("c", 3)] {
             let node = try prepared(member(Self.three, name: name, urls: "http://10.0.0.\(host):2380"))
@@ -361,14 +369,6 @@ extension Bootstrap {
             case .request(let request): response = respond(request)
             case .finished(let result): return try result.get()
             }
-        }
-    }
-
-    @Test(arguments: ["[127.0.0.1]", "[localhost]", "${POD}.etcd", "a%41", "[::1%lo]", "a|b"])
-    func aNewClusterHasOnlyURLsThatEtcdCanRead(host: String) {
-        let founder = Member(name: "a", urls: "http://a:1", source: .members("a=http://a:1,b=http://\(host):1"))
-        #expect(throws: BootstrapError("error setting up initial cluster: parse \"http://\(host):1\": invalid URL")) {
-            try prepared(founder)
         }
     }
 }
