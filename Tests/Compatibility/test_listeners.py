@@ -416,21 +416,25 @@ def test_shutdown_with_peer_tls(tmp_path: Path) -> None:
         check_shutdown("the leader", cluster.leader())
 
 
-def test_another_server_at_the_address_of_a_member() -> None:
-    """A member's 410 means that the receiver was removed."""
-    streams = []
+@pytest.mark.parametrize("method, status", [("GET", 410), ("POST", 403)])
+def test_another_server_at_the_address_of_a_member(method: str, status: int) -> None:
+    """From a member, these responses mean that the receiver was removed. etcd stops after any 403."""
+    paths = []
 
-    class Gone(http.server.BaseHTTPRequestHandler):
-        def do_GET(self) -> None:  # pylint: disable=invalid-name
-            self.send_error(410)
-            if self.path.startswith("/raft/stream/"):
-                streams.append(self.path)
+    class Other(http.server.BaseHTTPRequestHandler):
+        def respond(self) -> None:
+            self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            self.send_error(status if self.command == method else 404)
+            if self.command == method and self.path != "/raft/probing" and self.path.startswith("/raft"):
+                paths.append(self.path)
 
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Gone) as other, Server() as server, server.client() as client:
+        do_GET = do_POST = respond
+
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Other) as other, Server() as server, server.client() as client:
         threading.Thread(target=other.serve_forever, daemon=True).start()
         try:
             client.call("Cluster/MemberAdd", peerURLs=[b"http://127.0.0.1:%d" % other.server_port], isLearner=True)
-            assert wait_until(lambda: len(streams) >= 10), server.log_tail()
+            assert wait_until(lambda: len(paths) >= 10), server.log_tail()
             client.call("KV/Put", key=b"k")
         finally:
             other.shutdown()

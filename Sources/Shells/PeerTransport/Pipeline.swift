@@ -79,7 +79,8 @@ final class Pipeline {
         case .success(let response):
             switch response.status {
             case 204: return nil
-            case 403:
+            // Another server may have taken the address of a member.
+            case 403 where response.fields.value(of: PeerHeader.clusterID) != nil:
                 hub.reportRemoval(link.id)
                 return "the member has been permanently removed from the cluster"
             case 412:

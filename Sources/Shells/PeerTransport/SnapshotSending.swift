@@ -139,13 +139,13 @@ final class SnapshotSending {
 
     // MARK: Completion
 
-    func received(_ status: Int, _ text: String) {
-        switch status {
+    func received(_ head: HTTPResponseHead, _ text: String) {
+        switch head.status.code {
         case 204: end(nil)
-        case 403:
+        case 403 where head.headers.contains(name: PeerHeader.clusterID):
             hub.reportRemoval(peer)
             end("the member has been permanently removed from the cluster")
-        default: end(text.isEmpty ? "unexpected http status \(status) while posting" : text)
+        default: end(text.isEmpty ? "unexpected http status \(head.status.code) while posting" : text)
         }
     }
 
@@ -195,7 +195,7 @@ private final class SnapshotSendingHandler: ChannelInboundHandler {
     typealias InboundIn = HTTPClientResponsePart
 
     private let sending: SnapshotSending
-    private var status: Int?
+    private var head: HTTPResponseHead?
     private var body: Bytes = []
     private static let maxBodyByteCount = 1024
 
@@ -209,11 +209,11 @@ private final class SnapshotSendingHandler: ChannelInboundHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         switch unwrapInboundIn(data) {
-        case .head(let head): status = Int(head.status.code)
+        case .head(let head): self.head = head
         case .body(let chunk): body += chunk.readableBytesView.prefix(Self.maxBodyByteCount - body.count)
         case .end:
-            guard let status else { return }
-            sending.received(status, Bytes(body.prefix { $0 != UInt8(ascii: "\n") }).text)
+            guard let head else { return }
+            sending.received(head, Bytes(body.prefix { $0 != UInt8(ascii: "\n") }).text)
         }
     }
 
