@@ -10,6 +10,11 @@ import Testing
         #expect(throws: ConfigurationError.self) { try ServerURL(text) }
     }
 
+    /// etcd 3.6.14 starts with a placeholder in an advertised URL.
+    @Test(arguments: ["<ip>", "\"a\""]) func aHostCanBeAPlaceholder(host: String) throws {
+        #expect(try ServerURL("http://\(host):1").host == host)
+    }
+
     @Test func portZeroIsReplacedByTheActualPort() throws {
         #expect(try ServerURL("http://[::1]:0").withPort(7).text == "http://[::1]:7")
         #expect(try ServerURL("http://a:1").withPort(7).text == "http://a:1")

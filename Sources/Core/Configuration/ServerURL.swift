@@ -40,9 +40,8 @@ public struct ServerURL: Hashable, Sendable {
         let hasAuthority = rest.hasPrefix("//")
         let body = (hasAuthority ? rest.dropFirst(2) : rest).prefix { $0 != "?" && $0 != "#" }
         let authority = hasAuthority ? body.prefix { $0 != "/" } : ""
-        if let bad = authority.first(where: { $0 == " " || $0 == "<" || $0 == ">" || $0 == "\"" }) {
-            throw ConfigurationError(
-                "parse \(GoText.quoted(text)): invalid character \(GoText.quoted(String(bad))) in host name")
+        if authority.contains(" ") {
+            throw ConfigurationError("parse \(GoText.quoted(text)): invalid character \" \" in host name")
         }
         if scheme == .unix || scheme == .unixs {
             guard let path = HTTPEndpoint.socketPath(body) else {
