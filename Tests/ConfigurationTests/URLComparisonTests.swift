@@ -17,4 +17,10 @@ import Testing
         let difference = try comparison.difference([ServerURL("http://" + left)], [ServerURL("http://" + right)])
         #expect((difference == nil) == isEqual)
     }
+
+    /// The cluster lists the URL that etcd has written, and the flags have the original one.
+    @Test func theEscapesOfASocketDoNotMatter() throws {
+        let comparison = URLComparison { _ in [] }
+        #expect(try comparison.difference([ServerURL("unix:///a%20b")], [ServerURL("unix:///a b")]) == nil)
+    }
 }

@@ -15,6 +15,8 @@ import Testing
         ("unixs:///run/m1.sock?a", "unixs:///run/m1.sock?a"), ("unix://a:b:1/c:d#", "unix://a:b:1/c:d"),
         ("unix://[::1]", "unix://[::1]"), ("http://[::ffff:1.2.3.4]:1", "http://[::ffff:1.2.3.4]:1"),
         ("\u{2003}http://a:1\u{a0}", "http://a:1"), ("http://a%25b:1", "http://a%25b:1"),
+        ("unix:///a b/\u{e9}%41!?c d", "unix:///a%20b/%C3%A9A%21?c d"), ("unix:///%41!", "unix:///%41!"),
+        ("unix:a b", "unix:a b"),
     ])
     func kept(text: String, as kept: String) {
         #expect(PeerURL(Bytes(text: text))?.text.text == kept)

@@ -4,7 +4,7 @@ package import Primitives
 /// path, or any `unix:` or `unixs:` URL (etcd v3.6 `client/pkg/types/urls.go`). The syntax is that of `net/url` in Go
 /// 1.25. An etcd member crashes if the list of members has a URL that it cannot parse.
 package struct PeerURL: Equatable, Sendable {
-    /// The URL with Go's scheme and host: the former in lower case, the latter with non-ASCII characters escaped.
+    /// The URL with its scheme, host and path as written by Go. The ID of a founder depends on this text.
     package let text: Bytes
 
     /// Parses a URL. Returns nil if it is invalid.
@@ -25,8 +25,8 @@ package struct PeerURL: Equatable, Sendable {
             let normalized = Self.authority(authority, isSocket: isSocket)
         else { return nil }
         // Go omits an empty fragment.
-        let end = trimmed[path.startIndex...].dropLast(fragment?.isEmpty == true ? 1 : 0)
-        self.text = scheme + [UInt8(ascii: ":")] + slashes + normalized + end
+        let end = trimmed[path.endIndex...].dropLast(fragment?.isEmpty == true ? 1 : 0)
+        self.text = scheme + [UInt8(ascii: ":")] + slashes + normalized + Self.escapedPath(path) + end
     }
 
     /// Parses the URLs of a new member and returns them normalized and sorted.
@@ -79,6 +79,15 @@ package struct PeerURL: Equatable, Sendable {
             let low = text[position + 2].hexDigitValue
         else { return nil }
         return high << 4 | low
+    }
+
+    /// Returns a path with all its escapes renewed if one is missing. A relative path is opaque, and has no escapes.
+    private static func escapedPath(_ path: ArraySlice<UInt8>) -> Bytes {
+        guard path.first == UInt8(ascii: "/"),
+            !path.allSatisfy({ isLetter($0) || isDigit($0) || "-._~!$&'()*+,;=:@[]%/".utf8.contains($0) }),
+            let decoded = PercentEncoding.decode(path)
+        else { return Bytes(path) }
+        return Bytes(text: PercentEncoding.encode(path: Bytes(text: decoded)))
     }
 
     // MARK: Host and port

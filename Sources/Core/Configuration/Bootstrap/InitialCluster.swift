@@ -58,16 +58,17 @@ package struct InitialCluster: Equatable, CustomStringConvertible {
 
     /// The members with their URLs as etcd formats them. etcd derives the member IDs from this format.
     package var initialMembers: [InitialMember] {
-        members.map { entry in
-            InitialMember(
-                name: entry.name, peerURLs: entry.urls.map { PeerURL(Bytes(text: $0.text))?.text.text ?? $0.text })
-        }
+        members.map { InitialMember(name: $0.name, peerURLs: $0.urls.map(\.normalizedText)) }
     }
 
     /// The value of an equivalent `--initial-cluster` flag.
     package var description: String {
         members.flatMap { entry in entry.urls.map { "\(entry.name)=\($0.text)" } }.sorted().joined(separator: ",")
     }
+}
+
+extension ServerURL {
+    fileprivate var normalizedText: String { PeerURL(Bytes(text: text))?.text.text ?? text }
 }
 
 /// Checks of the flags of a new member (etcd v3.6 `server/config/config.go`, `VerifyBootstrap`).
@@ -153,7 +154,7 @@ package struct URLComparison {
             func text(prefersIPv6: Bool) -> String {
                 guard let address = addresses.first(where: { $0.contains(":") == prefersIPv6 }) ?? addresses.first
                 else {
-                    return url.text
+                    return url.normalizedText
                 }
                 let host = address.contains(":") ? "[\(address)]" : address
                 return "\(url.scheme.rawValue)://\(host):\(Int(url.port).map(String.init) ?? url.port)"
