@@ -116,9 +116,9 @@ import Testing
         #expect(join(Keys(size: size)) == .failure(BootstrapError("failed to join discovery cluster (\(text))")))
     }
 
-    @Test func invalidURLs() {
+    @Test(arguments: ["nonsense", "http://[fe80::1%eth0]:2380", "http://a^b:2380"]) func invalidURLs(url: String) {
         let keys = Keys(size: "2")
-        keys.put("members/b", "b=nonsense")
+        keys.put("members/b", "b=\(url)")
         #expect(
             join(keys) == .failure(BootstrapError("failed to join discovery cluster (discovery: invalid peer URL)")))
     }

@@ -107,7 +107,9 @@ struct ClusterRegistry {
         }
         let list = members.prefix(size).map { $0.value.text.trimmingSpaces() }.joined(separator: ",")
         log.append(line(.info, "found all needed peers from discovery service", ["cluster": list]))
-        guard let cluster = try? InitialCluster(parsing: list) else { throw failure("invalid peer URL") }
+        guard let cluster = try? InitialCluster(parsing: list), (try? cluster.checkURLs()) != nil else {
+            throw failure("invalid peer URL")
+        }
         // Members with one name would have one ID, and each of them could form a quorum with the same votes.
         guard cluster.initialMembers.count >= size else {
             throw failure("members have the same name")
