@@ -384,6 +384,16 @@ def test_discovery_with_tls():
         careless = member("m3", "--discovery-cacert", other.certificate, "--discovery-insecure-skip-tls-verify").start()
         check("--discovery-insecure-skip-tls-verify accepts any server", names(careless) == ["m3"], names(careless))
         careless.stop()
+        with registry.client() as client:
+            client.call("KV/DeleteRange", key=b"/_etcd/registry/tok/members/", range_end=b"/_etcd/registry/tok/members0")
+            client.call("Auth/RoleAdd", name=b"root")
+            for user in (b"root", b"member"):
+                client.call("Auth/UserAdd", name=user, password=b"pw")
+                client.call("Auth/UserGrantRole", user=user, role=b"root")
+            client.call("Auth/AuthEnable")
+        named = member("m5", "--discovery-cacert", authority.certificate, "--discovery-user", "root").start()
+        check("without a password, the certificate names the user", names(named) == ["m5"], names(named))
+        named.stop()
 
         public = stack.enter_context(Server(ETCD, ["--cert-file", certificate, "--key-file", key], credentials=credentials(authority.certificate)))
         with public.client() as client:

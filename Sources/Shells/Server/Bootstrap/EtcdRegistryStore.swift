@@ -71,7 +71,8 @@ final class EtcdRegistryStore {
         var hasTimedOut = false
         for _ in endpoints {
             do throws(EtcdError) {
-                if !settings.user.isEmpty, credentials.isEmpty {
+                // Without a password, etcd's client does not log in (etcd v3.6 `client/v3/client.go`, `newClient`).
+                if !settings.user.isEmpty, !settings.password.isEmpty, credentials.isEmpty {
                     credentials = try withClient { client throws(EtcdError) in
                         try client.authenticate(user: settings.user, password: settings.password)
                         return client.channel.metadata
