@@ -82,4 +82,19 @@ extension LongRangeTests {
             } : [try RangeResponse(decoding: body.joined())]
         #expect(ranges.map { $0.kvs.map(\.value) } == [values])
     }
+
+    @Test func theChargeDoesNotDependOnTheCapacityOfABuffer() throws {
+        let charges = try [0, 1 << 20].map { capacity in
+            let member = try member { $0.rangeSlice.byteCount = 1000 }
+            for number in 0..<100 { member.put("a \(number)", Bytes(repeating: 1, count: 900)) }
+            member.settle()
+            member.unsent = []
+            _ = list(member)
+            guard case .range(let job)? = member.readJobs.first else { throw EtcdError.compacted }
+            job.range.cursor.body.copied.reserveCapacity(capacity)
+            member.settle()
+            return member.node.responses.usedByteCount
+        }
+        #expect(charges[0] == charges[1] && charges[0] > 90_000)
+    }
 }

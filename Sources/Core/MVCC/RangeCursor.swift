@@ -144,12 +144,15 @@ package struct RangeCursor: ~Copyable, Sendable {
         let sliceByteCount = min(slice.byteCount, RangeBudget.slice.byteCount)
         let segmentByteCount = max(Self.slicesPerSegment * sliceByteCount, Self.minSegmentByteCount)
         // A slice may exceed its budget by one record.
-        guard body.copied.capacity - body.copied.count <= 2 * sliceByteCount else { return }
-        guard 2 * body.copied.count < segmentByteCount else {
+        let neededByteCount = body.copied.count + 2 * sliceByteCount
+        // The capacity must not end a segment: it depends on the allocator, and the segments determine the charge.
+        guard neededByteCount < segmentByteCount else {
             reached(.mvccResponseSegmentBegan)
             return body.beginSegment(capacity: segmentByteCount)
         }
-        guard let expectedByteCount = extrapolated(body.copied.count) else { return }
+        guard neededByteCount >= body.copied.capacity, let expectedByteCount = extrapolated(body.copied.count) else {
+            return
+        }
         // Later records may be much shorter. `finish` then frees the unused memory.
         let byteCount = min(expectedByteCount + expectedByteCount / 8, body.copied.count * Self.maxGrowthFactor)
         body.copied.reserveCapacity(min(byteCount, segmentByteCount))
