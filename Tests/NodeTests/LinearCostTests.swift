@@ -14,7 +14,10 @@ import Watch
     private static let factor = 8
 
     private func member(keyCount: Int) throws -> TestMember {
-        let member = try TestMember.ready()
+        var settings = TestMember.settings
+        // Lent records would leave nearly nothing to copy.
+        settings.responses.lendingByteCount = .max
+        let member = try TestMember.ready(settings: settings)
         for number in 0..<keyCount {
             member.put("key \(number)", Bytes(repeating: UInt8(truncatingIfNeeded: number), count: Self.valueByteCount))
         }
@@ -25,14 +28,14 @@ import Watch
     /// Expects that `work` allocates about eight times as many bytes for eight times as many keys.
     ///
     /// - Parameter work: Returns the encoded chunks of the response.
-    private func expectLinear(_ work: (TestMember) throws -> [Bytes]) throws {
+    private func expectLinear(_ work: (TestMember) throws -> [SplicedBytes]) throws {
         var byteCounts: [Double] = []
         for keyCount in [Self.smallCount, Self.smallCount * Self.factor] {
             let member = try member(keyCount: keyCount)
             let before = allocated_byte_count()
             let chunks = try work(member)
             byteCounts.append(Double(allocated_byte_count() - before))
-            #expect(try chunks.reduce(0) { try $0 + RangeResponse(decoding: $1).kvs.count } == keyCount)
+            #expect(try chunks.reduce(0) { try $0 + RangeResponse(decoding: $1.joined()).kvs.count } == keyCount)
             member.close()
         }
         #expect(byteCounts[1] < 1.5 * Double(Self.factor) * byteCounts[0], "allocated bytes: \(byteCounts)")
@@ -46,12 +49,13 @@ import Watch
         return request
     }
 
-    private func response(to request: RangeRequest, from member: TestMember) throws -> [Bytes] {
-        let token = member.token()
-        member.node.reads.range(request, token)
+    /// Returns the response as a transport receives it. Joining would copy only the responses with several segments.
+    private func response(to request: RangeRequest, from member: TestMember) throws -> [SplicedBytes] {
+        member.unsent = []
+        member.node.reads.range(request, member.token())
         member.pump()
         while !member.readJobs.isEmpty { member.runReader() }
-        return [try #require(try member.reply(to: token)?.get()).body]
+        return [try #require(member.unsent?.first).response.body]
     }
 
     @Test func aRangeIsNotCopiedPerSlice() throws {
@@ -70,12 +74,12 @@ import Watch
         try expectLinear { member in
             let token = member.token()
             member.node.rangeStreams.open(everything(), token)
-            var chunks: [Bytes] = []
+            var chunks: [SplicedBytes] = []
             while true {
                 member.pump()
                 member.settle()
                 guard let (chunk, isLast) = member.node.rangeStreams.nextChunk(token) else { continue }
-                chunks.append(chunk.body)
+                chunks.append(SplicedBytes(chunk.body))
                 if isLast { return chunks }
             }
         }
