@@ -373,6 +373,15 @@ def test_many_messages_in_one_request():
             check(f"{name}: the last message is processed", json.loads(last)["result"]["watch_id"] == "-7", last)
 
 
+def test_members_with_many_peer_urls():
+    """With quadratic cost, the comparison of the two lists blocks the member for ten minutes."""
+    first, second = ([f"http://127.0.0.{host}:{port}".encode() for host in hosts for port in range(10_000, 60_000)] for hosts in ((2, 3, 4, 5), (6, 7, 8, 9)))
+    with Server(flags=["--max-request-bytes", str(16 << 20)]) as server, server.client() as client:
+        client.call("Cluster/MemberAdd", timeout=120, peerURLs=first, isLearner=True)
+        with pytest.raises(RuntimeError, match="too many learner members"):
+            client.call("Cluster/MemberAdd", timeout=120, peerURLs=second, isLearner=True)
+
+
 def test_many_web_socket_messages(server):
     """A client that sends faster than the member responds is slowed down, and not rejected."""
     count = 3000

@@ -107,10 +107,9 @@ extension Cluster {
     }
 
     private func checkURLsAreFree(_ urls: [Bytes], except id: MemberID?) throws(EtcdError) {
-        let isTaken = members.contains { member in
-            member.id != id && member.peerURLs.contains { urls.contains($0) }
-        }
-        if isTaken { throw .peerURLExist }
+        // Only the size of a request limits the number of URLs.
+        let taken = Set(members.filter { $0.id != id }.flatMap(\.peerURLs))
+        if urls.contains(where: taken.contains) { throw .peerURLExist }
     }
 }
 
