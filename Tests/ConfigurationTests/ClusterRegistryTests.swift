@@ -24,6 +24,10 @@ import Testing
             write(Bytes(text: "/_etcd/registry/tok/\(key)"), Bytes(text: value))
         }
 
+        func delete(_ key: String) {
+            records.removeAll { $0.key == Bytes(text: "/_etcd/registry/tok/\(key)") }
+        }
+
         func response(to request: BootstrapRequest) -> BootstrapResponse {
             switch request {
             case .read where failureCount > 0:
@@ -84,6 +88,36 @@ import Testing
         }
         #expect(join(keys) == .success("a=http://a:1,b=http://b:1,c=http://c:1"))
         #expect(keys.pauses.count == 4)
+    }
+
+    /// A waiting etcd member ignores these changes, so both must found the same cluster.
+    @Test(arguments: [
+        ("_config/size", nil), ("_config/size", "1"), ("_config/size", "4"), ("members/a", nil), ("members/b", nil),
+        ("members/a", "junk"), ("members/a", "x=http://a:1"), ("members/b", "b=http://b:2"),
+    ])
+    func aWaitingMemberKeepsWhatItHasRead(key: String, value: String?) {
+        let keys = Keys(size: "3")
+        keys.put("members/b", "b=http://b:1")
+        keys.whileWaiting = { keys in
+            switch keys.pauses.count {
+            case 1: if let value { keys.put(key, value) } else { keys.delete(key) }
+            case 2: keys.failureCount = 1
+            default: keys.put("members/c\(keys.pauses.count)", "c\(keys.pauses.count)=http://c:\(keys.pauses.count)")
+            }
+        }
+        #expect(join(keys) == .success("a=http://a:1,b=http://b:1,c4=http://c:4"))
+    }
+
+    @Test func replacedRegistrationsCannotExhaustTheMemory() {
+        let keys = Keys(size: "1000")
+        keys.whileWaiting = { keys in
+            keys.delete("members/x\(keys.pauses.count - 1)")
+            keys.put("members/x\(keys.pauses.count)", String(repeating: "=", count: 1 << 20))
+            // Without the limit, the test must end, too.
+            if keys.pauses.count > 20 { for number in 0..<1000 { keys.put("members/y\(number)", "=") } }
+        }
+        let error = BootstrapError("failed to join discovery cluster (discovery: registrations exceed 16 MiB)")
+        #expect(join(keys) == .failure(error))
     }
 
     @Test(arguments: ["a", "b"]) func membersNeedDifferentNames(name: String) {

@@ -10,13 +10,14 @@ internal import Primitives
 /// /_etcd/registry/TOKEN/members/ID       name=URL,name=URL of a member
 /// ```
 ///
-/// If more members register, the cluster consists of those that registered first.
+/// If more members register, the cluster consists of those that registered first. As in etcd, a member that waits
+/// for others ignores later changes of the size and of the registrations that it has read.
 ///
 /// ```
 ///  reading the size ──> reading the members ──> complete
-///     ^  ^  ^             │            └──> pausing ──┐   A failed request leads to a growing pause.
-///     │  │  └─ writing <──┘ once                      │
-///     └──┴────────────────────────────────────────────┘
+///     ^                   │        │    ^
+///     └───── writing <────┘ once   v    │       A failed request leads to a growing pause.
+///                                  pausing
 /// ```
 struct ClusterRegistry {
     enum Step {
@@ -33,6 +34,15 @@ struct ClusterRegistry {
         case pausing(beforeWriting: Bool)
     }
 
+    private enum Registration {
+        case missing
+        case written
+        /// The cluster lacks members. The known ones are in the order of their registration.
+        case waiting(size: Int, members: [KeyValue])
+    }
+
+    /// Maximum size of the registrations that a waiting member keeps.
+    private static let maxKeptByteCount = 16 << 20
     /// Time between two checks for new registrations, in nanoseconds.
     private static let interval: UInt64 = 500_000_000
     /// Maximum number of times that the retry delay doubles: it grows from 2 s to 256 s.
@@ -42,7 +52,7 @@ struct ClusterRegistry {
     private let id: MemberID
     private let description: String
     private var phase = Phase.pausing(beforeWriting: false)
-    private var isRegistered = false
+    private var registration = Registration.missing
     /// Number of consecutive failures.
     private var failureCount = 0
 
@@ -59,28 +69,33 @@ struct ClusterRegistry {
     mutating func advance(_ response: BootstrapResponse?, log: inout [BootstrapLogLine]) throws(BootstrapError) -> Step
     {
         switch (phase, response) {
-        case (.pausing(let beforeWriting), _): return beforeWriting ? write() : readSize()
+        case (.pausing(let beforeWriting), _): return beforeWriting ? write() : read()
         case (_, .failed(let reason)): return retry(reason, &log)
         case (.readingSize, .records(let records)):
             guard let record = records.first else { throw failure("size key not found") }
             guard let size = Int(record.value.text), size > 0 else { throw failure("size key is bad") }
-            phase = .readingMembers(size: size)
-            return .request(.read(key: key("members"), isPrefix: true))
+            return readMembers(size: size)
         case (.readingMembers(let size), .records(let records)):
             failureCount = 0
             return try decide(records, size: size, &log)
         case (.writing, _):
-            isRegistered = true
+            registration = .written
             failureCount = 0
             log.append(line(.info, "register member itself successfully", ["memberInfo": description]))
-            return readSize()
+            return read()
         case (.readingSize, _), (.readingMembers, _): unreachable("the response to a read has records")
         }
     }
 
-    private mutating func readSize() -> Step {
+    private mutating func read() -> Step {
+        if case .waiting(let size, _) = registration { return readMembers(size: size) }
         phase = .readingSize
         return .request(.read(key: key("_config/size"), isPrefix: false))
+    }
+
+    private mutating func readMembers(size: Int) -> Step {
+        phase = .readingMembers(size: size)
+        return .request(.read(key: key("members"), isPrefix: true))
     }
 
     private mutating func write() -> Step {
@@ -92,12 +107,19 @@ struct ClusterRegistry {
     private mutating func decide(_ records: [KeyValue], size: Int, _ log: inout [BootstrapLogLine])
         throws(BootstrapError) -> Step
     {
-        var members = records.filter { $0.value.contains(UInt8(ascii: "=")) }
+        var members: [KeyValue] = if case .waiting(_, let known) = registration { known } else { [] }
+        let knownKeys = Set(members.map(\.key))
+        members += records.filter { !knownKeys.contains($0.key) && $0.value.contains(UInt8(ascii: "=")) }
         if !Canary.registrationOrderIgnored.isChosen { members.sort { $0.createRevision < $1.createRevision } }
         let position = members.firstIndex { $0.key == key("members/\(id)") } ?? members.count
         guard position < size else { throw failure("cluster is full") }
-        guard isRegistered else { return write() }
+        if case .missing = registration { return write() }
         guard members.count >= size else {
+            let byteCount = members.reduce(0) { $0 + MemoryLayout<KeyValue>.stride + $1.key.count + $1.value.count }
+            guard byteCount <= Self.maxKeptByteCount else {
+                throw failure("registrations exceed \(Self.maxKeptByteCount >> 20) MiB")
+            }
+            registration = .waiting(size: size, members: members)
             log.append(
                 line(
                     .debug, "waiting for peers from discovery service",
