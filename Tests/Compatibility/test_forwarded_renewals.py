@@ -130,6 +130,19 @@ def test_a_follower_forwards_a_short_burst_on_one_connection() -> None:
         check("one stream needs one connection, as in etcd", count <= 1 + 5, count)
 
 
+def test_a_leader_with_many_peer_urls() -> None:
+    """If the follower parses all URLs for each renewal, these take ten minutes."""
+    with Cluster(["martlet"] * 2, Settings(heartbeat=200, election=3000)) as cluster:
+        leader, follower = cluster.members
+        cluster.move_leader(leader)
+        urls = [leader.peer_url, *(f"http://127.0.0.2:{port}" for port in range(10_000, 30_000))]
+        cluster.call("Cluster/MemberUpdate", ID=leader.status()["header"]["member_id"], peerURLs=[url.encode() for url in urls])
+        cluster.call("Lease/LeaseGrant", ID=1, TTL=600)
+        with follower.client() as client:
+            responses = list(client.channel.stream_stream("/etcdserverpb.Lease/LeaseKeepAlive")(iter([b"\x08\x01"] * 4000), timeout=60))
+        check("the follower has forwarded all renewals", len(responses) == 4000 and cluster.leader() is leader, len(responses))
+
+
 def test_followers_close_their_connections_to_a_former_leader() -> None:
     """The former leader needs the descriptors to forward requests. Idle connections otherwise close after 20 s."""
     with Cluster(["martlet"] * 2, Settings(heartbeat=200, election=3000)) as cluster, HTTP2Client(cluster.members[1].endpoint) as client:

@@ -78,6 +78,9 @@ final class PeerLink {
         hub.log(.info, "updated remote peer", fields())
     }
 
+    /// Returns the endpoints of these URLs, which are normally the peer's and so are already parsed.
+    func endpoints(of urls: [Bytes]) -> PeerEndpoints { urls == peerURLs ? endpoints : PeerEndpoints(urls) }
+
     /// Returns the writer of a stream; nil for a remote.
     func writer(for kind: PeerStreamKind) -> StreamWriter? { writers[kind] }
 

@@ -21,9 +21,8 @@ import Testing
         -> String
     {
         let urls = ["a", "b", "c"].prefix(statuses.count).map { Bytes(text: "http://\($0):1") }
-        let request = PeerRequest(number: 1, to: MemberID(2), peerURLs: urls, kind: kind)
         let route = isTrial ? .trial : detour.route(now: now)
-        var attempts = PeerAttempts(request, route: route, now: now - requestNanoseconds)
+        var attempts = PeerAttempts(kind, at: PeerEndpoints(urls), route: route, now: now - requestNanoseconds)
         var hosts = ""
         while let endpoint = attempts.endpoint {
             hosts += endpoint.authority.prefix(1)

@@ -10,6 +10,9 @@ package struct PeerAttempts: Sendable {
     private let kind: PeerRequest.Kind
     private let route: PeerDetour.Route
     private let first: HTTPEndpoint?
+    /// The endpoint of the next attempt; nil if the request has ended.
+    package private(set) var endpoint: HTTPEndpoint?
+    /// The endpoints after that one. They share their memory, because a member can have any number of them.
     private var remaining: ArraySlice<HTTPEndpoint>
     private let startTime: UInt64
     /// The end of the latest failed attempt.
@@ -19,16 +22,24 @@ package struct PeerAttempts: Sendable {
     package private(set) var result = Result<PeerResponse, PeerRequestError>.failure(
         .unreachable("the peer has no URL"))
 
-    /// - Parameter route: A detour is ignored unless its endpoint is one of the request's.
-    package init(_ request: PeerRequest, route: PeerDetour.Route, now: UInt64) {
-        let all = request.peerURLs.compactMap { HTTPEndpoint($0) }
-        (kind, self.route, first, startTime) = (request.kind, route, all.first, now)
-        let order = all.filter { route == .detour($0) } + all.filter { route != .detour($0) }
-        remaining = route == .trial ? order.prefix(1) : order[...]
+    /// - Parameter route: A detour is ignored unless its endpoint is one of `endpoints`.
+    package init(_ kind: PeerRequest.Kind, at endpoints: PeerEndpoints, route: PeerDetour.Route, now: UInt64) {
+        (self.kind, self.route, first, startTime) = (kind, route, endpoints.all.first, now)
+        remaining = route == .trial ? endpoints.all.prefix(1) : endpoints.all[...]
+        if case .detour(let detour) = route, remaining.contains(detour) {
+            endpoint = detour
+        } else {
+            endpoint = remaining.popFirst()
+        }
     }
 
-    /// The endpoint of the next attempt; nil if the request has ended.
-    package var endpoint: HTTPEndpoint? { remaining.first }
+    /// Selects the next endpoint, and returns that of the attempt that has ended.
+    private mutating func advance() -> HTTPEndpoint {
+        guard let ended = endpoint else { unreachable("an ended request makes no attempt") }
+        remaining = remaining.drop { route == .detour($0) }
+        endpoint = remaining.popFirst()
+        return ended
+    }
 
     /// Whether the next attempt may use an open connection. A firewall can admit these and drop all new ones.
     package var reusesConnection: Bool { kind.isRepeatable && route != .trial }
@@ -38,7 +49,7 @@ package struct PeerAttempts: Sendable {
     /// From now on, only a success counts. etcd would still wait here, and so would not ask an outdated URL, whose
     /// server knows none of the leases.
     package mutating func timedOut(now: UInt64) {
-        remaining.removeFirst()
+        _ = advance()
         (result, failureTime) = (.failure(.unreachable("i/o timeout")), now)
         hasTimedOut = !Canary.rejectionOverridesTimeout.isChosen
     }
@@ -47,11 +58,11 @@ package struct PeerAttempts: Sendable {
     package mutating func completed(
         _ result: Result<PeerResponse, PeerRequestError>, _ detour: inout PeerDetour, now: UInt64
     ) {
-        let endpoint = remaining.removeFirst()
+        let endpoint = advance()
         if case .failure = result, hasTimedOut { return failureTime = now }
         self.result = result
         guard isConclusive(result) else { return failureTime = now }
-        remaining = []
+        self.endpoint = nil
         if endpoint == first {
             return detour.firstURLResponded(endsDetour: route != .direct && !Canary.detoursNeverEnd.isChosen, now: now)
         }

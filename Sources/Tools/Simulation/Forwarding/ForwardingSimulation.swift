@@ -199,7 +199,7 @@ final class ForwardingSimulation {
             let key = 2 * request.number + (route == .trial ? 1 : 0)
             exchanges[key] = Exchange(
                 request: request, isTrial: route == .trial, startTime: now,
-                attempts: PeerAttempts(request, route: route, now: time))
+                attempts: PeerAttempts(request.kind, at: PeerEndpoints(request.peerURLs), route: route, now: time))
             try proceed(key)
         }
     }
