@@ -3,6 +3,7 @@ import contextlib
 import os
 import select
 import shutil
+import signal
 import socket
 import socketserver
 import subprocess
@@ -317,12 +318,16 @@ def test_discovery_service():
             check(f"discovery accepts the token {token} with {[flag.split('=')[0] for flag in flags]}", names(odd) == ["m7"], names(odd))
             odd.stop()
 
-        size("secret", b"1")
+        size("secret", b"2")
         for method, fields in (("UserAdd", {"name": b"root", "password": b"pw"}), ("RoleAdd", {"name": b"root"}), ("UserGrantRole", {"user": b"root", "role": b"root"}), ("AuthEnable", {})):
             keys.call(f"Auth/{method}", **fields)
-        known = member("m6", "secret", "--discovery-user", "root", "--discovery-password", "pw").start()
-        check("discovery can use a user and password", names(known) == ["m6"], names(known))
-        known.stop()
+        known = [member(name, "secret", "--discovery-user", "root", "--discovery-password", "pw", "--log-level=debug") for name in ("m6", "m7")]
+        known[0].launch()
+        assert has_logged(known[0], "waiting for peers from discovery service"), known[0].log_tail()
+        known[1].start()
+        check("discovery can use a user and password", names(known[1]) == ["m6", "m7"], names(known[1]))
+        for server in known:
+            server.stop()
 
 
 def test_a_silent_connection_to_the_discovery_service_is_replaced():
@@ -340,6 +345,72 @@ def test_a_silent_connection_to_the_discovery_service_is_replaced():
             stack.enter_context(listener.accept()[0]).sendall(frame(SETTINGS, 0, 0, b""))
         registry.start()
         check("the member finds its cluster", wait_until(lambda: "found all needed peers" in member.log_tail(20000), 40), member.log_tail())
+
+
+PREFIX = b"/_etcd/registry/t/"
+
+
+@contextlib.contextmanager
+def waiting_member(*flags):
+    """Yields a registry, its client, and a member that waits for a second one."""
+    with Server(binary=ETCD) as registry, registry.client() as keys, contextlib.closing(DiscoveredMember(
+            "m1", f"http://127.0.0.1:{free_port()}",
+            ["--discovery-endpoints", registry.endpoint, "--discovery-token", "t", "--log-level=debug", *flags])) as member:
+        keys.call("KV/Put", key=PREFIX + b"_config/size", value=b"2")
+        member.launch()
+        assert has_logged(member, "waiting for peers from discovery service"), member.log_tail()
+        yield registry, keys, member
+
+
+def has_logged(member, text):
+    return wait_until(lambda: text in member.log_tail(100_000), 60)
+
+
+def register(keys, name):
+    return keys.call("KV/Put", key=PREFIX + b"members/" + name, value=name + b"=http://127.0.0.1:1")["header"]["revision"]
+
+
+@contextlib.contextmanager
+def paused(server):
+    server.process.send_signal(signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        server.process.send_signal(signal.SIGCONT)
+
+
+@pytest.mark.parametrize("restarts_registry", [False, True])
+def test_a_waiting_member_notices_a_deleted_registration(restarts_registry):
+    """The deleted member may be running. Otherwise, two clusters could have a quorum."""
+    with waiting_member() as (registry, keys, member):
+        with paused(member):
+            if restarts_registry:
+                registry.kill()
+                registry.start()
+                assert wait_until(lambda: keys.unary("/etcdserverpb.Maintenance/Status")[0] == 0)
+            register(keys, b"deleted")
+            keys.call("KV/DeleteRange", key=PREFIX + b"members/deleted")
+            register(keys, b"replacement")
+        assert has_logged(member, ",deleted=http"), member.log_tail()
+
+
+def test_a_waiting_member_survives_a_compaction_of_the_registry():
+    with waiting_member() as (registry, keys, member):
+        with paused(member):
+            registry.kill()
+            registry.start()
+            assert wait_until(lambda: keys.unary("/etcdserverpb.Maintenance/Status")[0] == 0)
+            register(keys, b"second")
+            keys.call("KV/Compact", revision=register(keys, b"third"))
+        assert has_logged(member, ",second=http"), member.log_tail()
+
+
+def test_a_waiting_member_notices_a_silent_registry():
+    with waiting_member("--discovery-request-timeout=1s") as (registry, keys, member):
+        with paused(registry):
+            assert has_logged(member, "retry connecting to discovery service"), member.log_tail()
+        register(keys, b"second")
+        assert has_logged(member, ",second=http"), member.log_tail()
 
 
 def test_discovery_with_tls():

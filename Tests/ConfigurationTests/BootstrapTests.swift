@@ -61,7 +61,7 @@ import Testing
             case .addresses(let host, _):
                 addresses[host].map { .names([$0]) } ?? .failed("lookup \(host): no such host")
             case .services(let name): services[name].map { .services($0) } ?? .failed("lookup \(name): no such host")
-            case .read, .write, .pause: .failed("there is no registry")
+            case .read, .watch, .write, .pause: .failed("there is no registry")
             }
         }
     }

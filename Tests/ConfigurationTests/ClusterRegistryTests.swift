@@ -11,7 +11,11 @@ import Testing
     /// A registry in memory. A test defines what happens while a member waits.
     private final class Keys {
         private(set) var records: [KeyValue] = []
+        private var history: [KeyValue] = []
         private var revision: Int64 = 1
+        private var compactedRevision: Int64 = 0
+        /// Number of watches that have found no change.
+        private(set) var waitCount = 0
         var failureCount = 0
         var pauses: [UInt64] = []
         var whileWaiting: (Keys) -> Void = { _ in }
@@ -25,21 +29,30 @@ import Testing
         }
 
         func delete(_ key: String) {
-            records.removeAll { $0.key == Bytes(text: "/_etcd/registry/tok/\(key)") }
+            put(key, "")
+            records.removeLast()
         }
+
+        func compact() { compactedRevision = revision }
 
         func response(to request: BootstrapRequest) -> BootstrapResponse {
             switch request {
-            case .read where failureCount > 0:
+            case .read where failureCount > 0, .watch where failureCount > 0:
                 failureCount -= 1
                 return .failed("timeout")
             case .read(let key, let isPrefix):
-                return .records(records.filter { isPrefix ? $0.key.starts(with: key) : $0.key == key })
+                let found = records.filter { isPrefix ? $0.key.starts(with: key) : $0.key == key }
+                return .records(found, revision: revision)
+            case .watch(let prefix, let startRevision):
+                if startRevision < compactedRevision { return .compacted }
+                let changes = history.filter { $0.modRevision >= startRevision && $0.key.starts(with: prefix) }
+                if changes.isEmpty {
+                    waitCount += 1
+                    whileWaiting(self)
+                }
+                return .changes(changes)
             case .write(let key, let value): write(key, value)
-            case .pause(let nanoseconds):
-                pauses.append(nanoseconds)
-                // Longer pauses are retries after failures.
-                if nanoseconds < 1_000_000_000 { whileWaiting(self) }
+            case .pause(let nanoseconds): pauses.append(nanoseconds)
             case .get, .addresses, .services: return .failed("no other member runs")
             }
             return .done
@@ -51,8 +64,10 @@ import Testing
             record.key = key
             record.value = value
             record.createRevision = records.first { $0.key == key }?.createRevision ?? revision
+            record.modRevision = revision
             records.removeAll { $0.key == key }
             records.append(record)
+            history.append(record)
         }
     }
 
@@ -75,19 +90,19 @@ import Testing
         let keys = Keys(size: "2")
         keys.put("members/b", "b=http://b:1,b=http://b:2")
         #expect(join(keys) == .success("a=http://a:1,b=http://b:1,b=http://b:2"))
-        #expect(keys.pauses.isEmpty)
+        #expect(keys.pauses.isEmpty && keys.waitCount == 0)
         #expect(keys.records.last?.key == Bytes(text: "/_etcd/registry/tok/members/a"))
     }
 
     @Test func theFirstMemberWaitsForTheOthers() {
         let keys = Keys(size: "3")
         keys.whileWaiting = { keys in
-            if keys.pauses.count == 2 { keys.put("members/b", "b=http://b:1") }
-            if keys.pauses.count == 3 { keys.put("members/nonsense", "no URL") }
-            if keys.pauses.count == 4 { keys.put("members/c", "c=http://c:1") }
+            if keys.waitCount == 2 { keys.put("members/b", "b=http://b:1") }
+            if keys.waitCount == 3 { keys.put("members/nonsense", "no URL") }
+            if keys.waitCount == 4 { keys.put("members/c", "c=http://c:1") }
         }
         #expect(join(keys) == .success("a=http://a:1,b=http://b:1,c=http://c:1"))
-        #expect(keys.pauses.count == 4)
+        #expect(keys.waitCount == 4)
     }
 
     /// A waiting etcd member ignores these changes, so both must found the same cluster.
@@ -99,22 +114,46 @@ import Testing
         let keys = Keys(size: "3")
         keys.put("members/b", "b=http://b:1")
         keys.whileWaiting = { keys in
-            switch keys.pauses.count {
+            switch keys.waitCount {
             case 1: if let value { keys.put(key, value) } else { keys.delete(key) }
             case 2: keys.failureCount = 1
-            default: keys.put("members/c\(keys.pauses.count)", "c\(keys.pauses.count)=http://c:\(keys.pauses.count)")
+            default: keys.put("members/c\(keys.waitCount)", "c\(keys.waitCount)=http://c:\(keys.waitCount)")
             }
         }
-        #expect(join(keys) == .success("a=http://a:1,b=http://b:1,c4=http://c:4"))
+        #expect(join(keys) == .success("a=http://a:1,b=http://b:1,c3=http://c:3"))
+    }
+
+    @Test(arguments: [0, 3]) func aWaitingMemberMissesNoRegistration(failureCount: Int) {
+        let keys = Keys(size: "3")
+        keys.whileWaiting = { keys in
+            keys.put("members/b", "b=http://b:1")
+            keys.put("members/b", "b=http://b:2")
+            keys.put("members/c", "c=http://c:1")
+            keys.delete("members/c")
+            keys.put("members/d", "d=http://d:1")
+            keys.failureCount = failureCount
+        }
+        #expect(join(keys) == .success("a=http://a:1,b=http://b:1,c=http://c:1"))
+    }
+
+    @Test func aWaitingMemberReadsAgainAfterACompaction() {
+        let keys = Keys(size: "3")
+        keys.whileWaiting = { keys in
+            keys.delete("members/a")
+            keys.put("members/m\(keys.waitCount)", "m\(keys.waitCount)=http://m:\(keys.waitCount)")
+            if keys.waitCount == 1 { keys.compact() }
+        }
+        #expect(join(keys) == .success("a=http://a:1,m1=http://m:1,m2=http://m:2"))
+        #expect(keys.pauses == [2_000_000_000])
     }
 
     @Test func replacedRegistrationsCannotExhaustTheMemory() {
         let keys = Keys(size: "1000")
         keys.whileWaiting = { keys in
-            keys.delete("members/x\(keys.pauses.count - 1)")
-            keys.put("members/x\(keys.pauses.count)", String(repeating: "=", count: 1 << 20))
+            keys.delete("members/x\(keys.waitCount - 1)")
+            keys.put("members/x\(keys.waitCount)", String(repeating: "=", count: 1 << 20))
             // Without the limit, the test must end, too.
-            if keys.pauses.count > 20 { for number in 0..<1000 { keys.put("members/y\(number)", "=") } }
+            if keys.waitCount > 20 { for number in 0..<1000 { keys.put("members/y\(number)", "=") } }
         }
         let error = BootstrapError("failed to join discovery cluster (discovery: registrations exceed 16 MiB)")
         #expect(join(keys) == .failure(error))

@@ -25,7 +25,7 @@ func fuzzBootstrap(_ choices: Choices, _ traffic: Traffic) {
     while true {
         switch bootstrap.advance(response) {
         // A registry may never list enough members.
-        case .request(.pause) where choices.isEmpty, .finished(.failure): return
+        case .request(.pause) where choices.isEmpty, .request(.watch) where choices.isEmpty, .finished(.failure): return
         case .request(let request): response = network.response(to: request)
         case .finished(.success(let result)): return start(result)
         }
@@ -89,8 +89,12 @@ private struct BootstrapNetwork {
         case .services:
             return .services(members.indices.map { (damaged(Self.hosts[$0]).text, choices.pick([2380, 2380, 0])) })
         case .read(_, isPrefix: false):
-            return .records(choices.oneIn(16) ? [] : [record(damaged("\(choices.oneIn(4) ? choices.number() : 2)"))])
-        case .read(_, isPrefix: true): return .records(members.map { record(Bytes(text: description(of: $0))) })
+            let records = choices.oneIn(16) ? [] : [record(damaged("\(choices.oneIn(4) ? choices.number() : 2)"))]
+            return .records(records, revision: 1)
+        case .read(_, isPrefix: true):
+            let records = registrations()
+            return .records(records, revision: records[0].modRevision)
+        case .watch: return choices.oneIn(4) ? .compacted : .changes(choices.oneIn(4) ? [] : registrations())
         case .write, .pause: return .done
         }
     }
@@ -112,11 +116,14 @@ private struct BootstrapNetwork {
         }
     }
 
+    private func registrations() -> [KeyValue] { members.map { record(Bytes(text: description(of: $0))) } }
+
     private func record(_ value: Bytes) -> KeyValue {
         var record = KeyValue()
         record.key = Bytes(text: "/_etcd/registry/token/members/\(choices.oneIn(2) ? ownID : .none)")
         record.value = value
         record.createRevision = Int64(truncatingIfNeeded: choices.number())
+        record.modRevision = record.createRevision
         return record
     }
 

@@ -267,6 +267,8 @@
     case lostMembersJoinAgain
     /// A late registration displaces an earlier one, so the members of a new cluster disagree about it.
     case registrationOrderIgnored
+    /// After a failed watch, a waiting member reads the current registrations, and so misses a deleted one.
+    case registryReadAfterFailure
 
     // MARK: Shutdown
 

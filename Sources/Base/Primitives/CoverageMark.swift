@@ -263,6 +263,8 @@ package enum CoverageMark: Int, CaseIterable, Sendable {
     case bootstrapRejectedLostMember
     /// A request to the registry of a new cluster was repeated.
     case bootstrapRegistryRetried
+    /// The registry had compacted the revision at which a watch was to continue.
+    case bootstrapRegistryCompacted
     /// A call passed through the JSON gateway.
     case gatewayCallOpened
     /// A command for a front end waited for a message in flight.

@@ -15,6 +15,9 @@ package enum BootstrapRequest: Equatable, Sendable {
     case services(name: String)
     /// Read a key in the registry, or all keys with this prefix. Response: `records`.
     case read(key: Bytes, isPrefix: Bool)
+    /// Wait a short time for changes of the keys with this prefix, from this revision on. It follows the last revision
+    /// in a response. Response: `changes` or `compacted`.
+    case watch(prefix: Bytes, startRevision: Int64)
     /// Write a key in the registry. Response: `done`.
     case write(key: Bytes, value: Bytes)
     /// Wait. Response: `done`.
@@ -28,7 +31,12 @@ package enum BootstrapResponse: Sendable {
     case names([String])
     /// In the order in which they should be tried.
     case services([(host: String, port: UInt16)])
-    case records([KeyValue])
+    /// The records at this revision of the registry.
+    case records([KeyValue], revision: Int64)
+    /// The records of all events of some revisions, oldest first; possibly none. A deleted key has no value.
+    case changes([KeyValue])
+    /// The registry no longer has the first revision of a watch.
+    case compacted
     case done
     /// Any request can fail, with this reason.
     case failed(String)

@@ -11,13 +11,14 @@ internal import Primitives
 /// ```
 ///
 /// If more members register, the cluster consists of those that registered first. As in etcd, a member that waits
-/// for others ignores later changes of the size and of the registrations that it has read.
+/// for others watches the registrations, and keeps the size and the first value of each. It must not miss a deleted
+/// one, whose member may be running.
 ///
 /// ```
-///  reading the size ──> reading the members ──> complete
-///     ^                   │        │    ^
-///     └───── writing <────┘ once   v    │       A failed request leads to a growing pause.
-///                                  pausing
+///  reading the size ──> reading the members ──────> complete
+///     ^                   │       │   ^ compacted     ^
+///     └───── writing <────┘ once  v   │               │     A failed request leads to a growing pause.
+///                                watching ────────────┘
 /// ```
 struct ClusterRegistry {
     enum Step {
@@ -30,6 +31,7 @@ struct ClusterRegistry {
     private enum Phase {
         case readingSize
         case readingMembers(size: Int)
+        case watching(size: Int, after: Int64)
         case writing
         case pausing(beforeWriting: Bool)
     }
@@ -37,14 +39,13 @@ struct ClusterRegistry {
     private enum Registration {
         case missing
         case written
-        /// The cluster lacks members. The known ones are in the order of their registration.
-        case waiting(size: Int, members: [KeyValue])
+        /// The cluster lacks members. The known ones are in the order of their registration, and complete up to
+        /// `revision`, which is nil after a compaction.
+        case waiting(size: Int, members: [KeyValue], revision: Int64?)
     }
 
     /// Maximum size of the registrations that a waiting member keeps.
     private static let maxKeptByteCount = 16 << 20
-    /// Time between two checks for new registrations, in nanoseconds.
-    private static let interval: UInt64 = 500_000_000
     /// Maximum number of times that the retry delay doubles: it grows from 2 s to 256 s.
     private static let greatestDoublingCount = 8
 
@@ -71,26 +72,43 @@ struct ClusterRegistry {
         switch (phase, response) {
         case (.pausing(let beforeWriting), _): return beforeWriting ? write() : read()
         case (_, .failed(let reason)): return retry(reason, &log)
-        case (.readingSize, .records(let records)):
+        case (.readingSize, .records(let records, _)):
             guard let record = records.first else { throw failure("size key not found") }
             guard let size = Int(record.value.text), size > 0 else { throw failure("size key is bad") }
             return readMembers(size: size)
-        case (.readingMembers(let size), .records(let records)):
-            failureCount = 0
-            return try decide(records, size: size, &log)
+        case (.readingMembers(let size), .records(let records, let revision)):
+            return try decide(records, size: size, revision: revision, &log)
+        case (.watching(let size, let revision), .changes(let records)):
+            return try decide(records, size: size, revision: records.last?.modRevision ?? revision, &log)
+        case (.watching, .compacted):
+            guard case .waiting(let size, let members, _) = registration else {
+                unreachable("only a waiting member watches")
+            }
+            reached(.bootstrapRegistryCompacted)
+            registration = .waiting(size: size, members: members, revision: nil)
+            return retry(EtcdError.compacted.message, &log)
         case (.writing, _):
             registration = .written
             failureCount = 0
             log.append(line(.info, "register member itself successfully", ["memberInfo": description]))
             return read()
         case (.readingSize, _), (.readingMembers, _): unreachable("the response to a read has records")
+        case (.watching, _): unreachable("the response to a watch has changes")
         }
     }
 
     private mutating func read() -> Step {
-        if case .waiting(let size, _) = registration { return readMembers(size: size) }
-        phase = .readingSize
-        return .request(.read(key: key("_config/size"), isPrefix: false))
+        switch registration {
+        case .missing, .written:
+            phase = .readingSize
+            return .request(.read(key: key("_config/size"), isPrefix: false))
+        case .waiting(let size, _, let revision):
+            guard let revision, !(Canary.registryReadAfterFailure.isChosen && failureCount > 0) else {
+                return readMembers(size: size)
+            }
+            phase = .watching(size: size, after: revision)
+            return .request(.watch(prefix: key("members"), startRevision: min(revision, .max - 1) + 1))
+        }
     }
 
     private mutating func readMembers(size: Int) -> Step {
@@ -104,12 +122,13 @@ struct ClusterRegistry {
     }
 
     /// Registers this member, waits for others, or completes the discovery.
-    private mutating func decide(_ records: [KeyValue], size: Int, _ log: inout [BootstrapLogLine])
+    private mutating func decide(_ records: [KeyValue], size: Int, revision: Int64, _ log: inout [BootstrapLogLine])
         throws(BootstrapError) -> Step
     {
-        var members: [KeyValue] = if case .waiting(_, let known) = registration { known } else { [] }
-        let knownKeys = Set(members.map(\.key))
-        members += records.filter { !knownKeys.contains($0.key) && $0.value.contains(UInt8(ascii: "=")) }
+        failureCount = 0
+        var members: [KeyValue] = if case .waiting(_, let known, _) = registration { known } else { [] }
+        var keys = Set(members.map(\.key))
+        members += records.filter { $0.value.contains(UInt8(ascii: "=")) && keys.insert($0.key).inserted }
         if !Canary.registrationOrderIgnored.isChosen { members.sort { $0.createRevision < $1.createRevision } }
         let position = members.firstIndex { $0.key == key("members/\(id)") } ?? members.count
         guard position < size else { throw failure("cluster is full") }
@@ -119,13 +138,12 @@ struct ClusterRegistry {
             guard byteCount <= Self.maxKeptByteCount else {
                 throw failure("registrations exceed \(Self.maxKeptByteCount >> 20) MiB")
             }
-            registration = .waiting(size: size, members: members)
+            registration = .waiting(size: size, members: members, revision: revision)
             log.append(
                 line(
                     .debug, "waiting for peers from discovery service",
                     ["clusterSize": "\(size)", "found-peers": "\(members.count)"]))
-            phase = .pausing(beforeWriting: false)
-            return .request(.pause(nanoseconds: Self.interval))
+            return read()
         }
         let list = members.prefix(size).map { $0.value.text.trimmingSpaces() }.joined(separator: ",")
         log.append(line(.info, "found all needed peers from discovery service", ["cluster": list]))

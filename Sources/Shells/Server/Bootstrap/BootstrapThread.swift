@@ -77,6 +77,10 @@ final class BootstrapThread: Sendable {
     private func execute(_ request: BootstrapRequest, _ resolver: PatientResolver, _ registry: EtcdRegistryStore?)
         -> BootstrapResponse
     {
+        var store: EtcdRegistryStore {
+            guard let registry else { unreachable("only discovery makes requests to a registry") }
+            return registry
+        }
         do {
             switch request {
             case .get(let url, let path, let timeout):
@@ -84,8 +88,9 @@ final class BootstrapThread: Sendable {
             case .addresses(let host, let waits):
                 return .names(waits ? try resolver.addresses(of: host) : try NameResolver.addresses(of: host))
             case .services(let name): return .services(try NameResolver.services(name).map { ($0.target, $0.port) })
-            case .read(let key, let isPrefix): return .records(try registry?.read(key, isPrefix: isPrefix) ?? [])
-            case .write(let key, let value): try registry?.write(key, value)
+            case .read(let key, let isPrefix): return try store.read(key, isPrefix: isPrefix)
+            case .watch(let prefix, let revision): return try store.changes(of: prefix, from: revision)
+            case .write(let key, let value): try store.write(key, value)
             case .pause(let nanoseconds): Pause.sleep(nanoseconds: nanoseconds)
             }
             return .done

@@ -10,6 +10,8 @@ final class EtcdRegistryStore {
     private static let soleDialNanoseconds: UInt64 = 20_000_000_000
     /// Maximum timeout of a connection attempt in nanoseconds.
     private static let maxDialNanoseconds: UInt64 = 60_000_000_000
+    /// Time in nanoseconds without events after which a request checks the connection of a watch.
+    private static let quietNanoseconds: UInt64 = 2_000_000_000
 
     private let settings: RegistrySettings
     private let tls: TLSContext?
@@ -18,6 +20,8 @@ final class EtcdRegistryStore {
     private var current = 0
     /// The client of that endpoint; nil until a request needs it.
     private var client: EtcdClient?
+    /// The open watch of that client.
+    private var watch: EtcdStream<WatchRequest, WatchResponse>?
     /// The metadata with the user's token; empty before the login.
     private var credentials: [GRPCMetadataEntry] = []
     /// Timeout of a connection attempt in nanoseconds. It doubles if no endpoint succeeds and one has timed out, so
@@ -46,15 +50,63 @@ final class EtcdRegistryStore {
     }
 
     /// Closes the connection. Must be called after the last request.
-    func close() { client.take()?.close() }
+    func close() {
+        watch = nil
+        client.take()?.close()
+    }
 
-    func read(_ key: Bytes, isPrefix: Bool) throws(EtcdError) -> [KeyValue] {
+    func read(_ key: Bytes, isPrefix: Bool) throws(EtcdError) -> BootstrapResponse {
         var request = RangeRequest()
         request.key = key
-        if isPrefix { request.rangeEnd = key.dropLast() + [key[key.count - 1] + 1] }
+        if isPrefix { request.rangeEnd = Self.end(ofPrefix: key) }
         let response: RangeResponse = try call("/etcdserverpb.KV/Range", request)
-        return response.kvs
+        return .records(response.kvs, revision: response.header?.revision ?? 0)
     }
+
+    /// Continues the open watch, or opens one at this revision.
+    func changes(of prefix: Bytes, from revision: Int64) throws(EtcdError) -> BootstrapResponse {
+        let response = try atAnyEndpoint { client throws(EtcdError) in
+            try nextChanges(watch ?? openWatch(of: prefix, from: revision, client), of: prefix, client)
+        }
+        if case .compacted = response { close() }
+        return response
+    }
+
+    private func openWatch(of prefix: Bytes, from revision: Int64, _ client: EtcdClient)
+        -> EtcdStream<WatchRequest, WatchResponse>
+    {
+        var (request, creation) = (WatchRequest(), WatchCreateRequest())
+        (creation.key, creation.rangeEnd, creation.startRevision) = (prefix, Self.end(ofPrefix: prefix), revision)
+        request.requestUnion = .create(creation)
+        let stream: EtcdStream<WatchRequest, WatchResponse> = client.openStream("/etcdserverpb.Watch/Watch")
+        stream.send(request)
+        watch = stream
+        return stream
+    }
+
+    private func nextChanges(_ stream: EtcdStream<WatchRequest, WatchResponse>, of prefix: Bytes, _ client: EtcdClient)
+        throws(EtcdError) -> BootstrapResponse
+    {
+        while let event = stream.next(timeoutNanoseconds: Self.quietNanoseconds) {
+            switch event {
+            case .failed(let error): throw error
+            case .finished: throw EtcdError(.unavailable, "the watch has ended")
+            case .message(let response):
+                if response.compactRevision != 0 { return .compacted }
+                if response.canceled { throw EtcdError(.unavailable, response.cancelReason.text) }
+                // A mere confirmation is no success, or a server that ends each watch would be called without a pause.
+                if !response.events.isEmpty { return .changes(response.events.compactMap(\.kv)) }
+            }
+        }
+        // A watch is also quiet if its connection is broken, or if its server has lost the quorum.
+        var probe = RangeRequest()
+        probe.key = prefix
+        _ = try client.call("/etcdserverpb.KV/Range", probe, returning: RangeResponse.self).get()
+        return .changes([])
+    }
+
+    /// - Parameter prefix: Its last byte is a letter.
+    private static func end(ofPrefix prefix: Bytes) -> Bytes { prefix.dropLast() + [prefix[prefix.count - 1] + 1] }
 
     func write(_ key: Bytes, _ value: Bytes) throws(EtcdError) {
         var request = PutRequest()
@@ -63,10 +115,14 @@ final class EtcdRegistryStore {
         let _: PutResponse = try call("/etcdserverpb.KV/Put", request)
     }
 
-    /// Sends a request to one endpoint after another until one succeeds, starting with the last one that succeeded.
     private func call<Request: EtcdMessage, Response: EtcdMessage>(
         _ path: String, _ request: Request
     ) throws(EtcdError) -> Response {
+        try atAnyEndpoint { client throws(EtcdError) in try client.call(path, request).get() }
+    }
+
+    /// Makes a call to one endpoint after another until one succeeds, starting with the last one that succeeded.
+    private func atAnyEndpoint<Value>(_ call: (EtcdClient) throws(EtcdError) -> Value) throws(EtcdError) -> Value {
         var failure = EtcdError(.unavailable, "there are no endpoints")
         var hasTimedOut = false
         for _ in endpoints {
@@ -78,7 +134,7 @@ final class EtcdRegistryStore {
                         return client.channel.metadata
                     }
                 }
-                return try withClient { client throws(EtcdError) in try client.call(path, request).get() }
+                return try withClient(call)
             } catch {
                 failure = error
                 hasTimedOut = hasTimedOut || error.code == .deadlineExceeded

@@ -23,6 +23,8 @@ extension ClusterSimulation {
         var lost: (id: MemberID, isKnown: Bool)?
         /// The URLs to which it has sent requests.
         var contacted = Set<String>()
+        /// Whether it watches the registry, and so must not depend on keys that may have been deleted since.
+        var isWatching = false
         /// The time of the next step, and the response that arrives then.
         var time: UInt64
         var response: BootstrapResponse?
@@ -114,9 +116,17 @@ extension ClusterSimulation {
             member.receive(HTTPRequest(method: "GET", path: path), number)
             try drain(index)
         case .read(let key, let isPrefix):
-            if !isLost {
-                starter.response = .records(registry.read(key, isPrefix: isPrefix, size: settings.memberCount))
-            }
+            guard !isLost else { return }
+            let records =
+                isPrefix
+                ? registry.members(deleting: starter.isWatching ? settings.memberCount : nil)
+                : [SimulatedRegistry.record(key, Bytes(text: "\(settings.memberCount)"), revision: 0)]
+            starter.response = .records(records, revision: registry.revision)
+        case .watch(_, let startRevision):
+            let (changes, isCompacted) = (registry.changes(from: startRevision), seeds.below(20) == 0)
+            starter.isWatching = isLost || !isCompacted
+            if changes.isEmpty { starter.time += UInt64(seeds.below(500_000_000)) }
+            if !isLost { starter.response = isCompacted ? .compacted : .changes(changes) }
         case .write(let key, let value):
             registry.write(key, value, size: settings.memberCount)
             if !isLost { starter.response = .done }
@@ -175,22 +185,28 @@ extension ClusterSimulation {
 
 /// The cluster in which the founders register. One process too many registers right after the last of them.
 struct SimulatedRegistry {
-    /// In the order of their keys.
-    private var members: [KeyValue] = []
+    /// The registrations. The first has revision 1.
+    private var history: [KeyValue] = []
 
-    func read(_ key: Bytes, isPrefix: Bool, size: Int) -> [KeyValue] {
-        if isPrefix { return members }
+    var revision: Int64 { Int64(history.count) }
+
+    static func record(_ key: Bytes, _ value: Bytes, revision: Int64) -> KeyValue {
         var record = KeyValue()
-        record.value = Bytes(text: "\(size)")
-        return [record]
+        (record.key, record.value) = (key, value)
+        (record.createRevision, record.modRevision) = (revision, revision)
+        return record
     }
 
+    /// Returns the registrations in the order of their keys, without the one of this revision.
+    func members(deleting deleted: Int?) -> [KeyValue] {
+        history.filter { Int($0.createRevision) != deleted }.sorted { $0.key.precedes($1.key) }
+    }
+
+    func changes(from revision: Int64) -> [KeyValue] { history.filter { $0.modRevision >= revision } }
+
     mutating func write(_ key: Bytes, _ value: Bytes, size: Int) {
-        guard !members.contains(where: { $0.key == key }) else { return }
-        var record = KeyValue()
-        (record.key, record.value, record.createRevision) = (key, value, Int64(members.count + 1))
-        members.append(record)
-        members.sort { $0.key.precedes($1.key) }
-        if members.count == size { write([], Bytes(text: "late=http://late:2380"), size: size) }
+        guard !history.contains(where: { $0.key == key }) else { return }
+        history.append(Self.record(key, value, revision: revision + 1))
+        if history.count == size { write([], Bytes(text: "late=http://late:2380"), size: size) }
     }
 }
