@@ -131,7 +131,7 @@ def test_a_follower_forwards_a_short_burst_on_one_connection() -> None:
 
 
 def test_a_leader_with_many_peer_urls() -> None:
-    """If the follower parses all URLs for each renewal, these take ten minutes."""
+    """A follower that parses all URLs for each renewal stalls, and the leader loses its quorum."""
     with Cluster(["martlet"] * 2, Settings(heartbeat=200, election=3000)) as cluster:
         leader, follower = cluster.members
         cluster.move_leader(leader)
