@@ -88,7 +88,6 @@ package struct CanaryHunt: Sendable {
     private static func hunt(for canary: Canary) -> Self {
         switch canary {
         case .respondsBeforeSync, .damageCopied: Self(.member, 10)
-        case .messagesBeforeSync, .followersRespondEarly, .leadersCommitEarly, .lookUpsIgnoreHistory: Self(.cluster, 10)
         case .syncErrorsAreIgnored: Self(.cluster, 30, "faults.sync-error=40,faults.crash=40")
         case .lostDirectorySync: Self(.segments, .powerLoss)
         case .requestNumbersReused: Self(.cluster, 40, "faults.jump-clock=100,faults.crash=60")
@@ -109,7 +108,6 @@ package struct CanaryHunt: Sendable {
         case .readIndexWithoutQuorum: Self(.cluster, 80, readsAtIsolatedLeaders)
         case .readIndexBeforeOwnEntry, .handoverRepeatsProposals: Self(.cluster, 20, manyTransfers)
         case .readIndexNumberReused: Self(.cluster, 20, manyDuplicates)
-        case .readsAreNotConfirmed, .usageKeepsReplacedRecords, .applyDependsOnRequester: Self(.cluster, 10)
         case .replacedRequestsApplied: Self(.cluster, 10, "members=3,requests=600,faults.isolate-leader=100")
         case .compareEndsWithSlice, .staleIndexTrusted, .lentViewsReleasedEarly: Self(.member, 30, "large-keys=1")
         case .rangesUseCompactedIndex: Self(.member, 30, "large-keys=1,compactions=100")
@@ -150,11 +148,11 @@ package struct CanaryHunt: Sendable {
             Self(.cluster, 30)
         case .earlyMessagesOutliveCalls: Self(.cluster, 20, "user-requests=1000,members=3")
         case .probesWaitForQuorum: Self(.cluster, 2)
-        case .shutdownKeepsLeadership, .shutdownKeepsStreams, .shutdownSkipsCommit: Self(.cluster, 10)
         case .shutdownExpiresLeases: Self(.cluster, 40, "members=1,leases=20,\(longDiskHangs),faults.slow-disk=60")
         case .executedWritesRejected: Self(.cluster, 5, "flood=60,requests=1000")
         case .shutdownWaitsForDisk: Self(.cluster, 20, longDiskHangs)
         case .snapshotsOutdated: Self(.cluster, 20, "\(manySnapshots),\(frequentFaults)")
+        default: Self(.cluster, 10)
         }
     }
 }
