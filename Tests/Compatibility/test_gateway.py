@@ -8,9 +8,9 @@ import tempfile
 import time
 
 from support.checks import check
-from support.names import system_file, without_ipv6
+from support.discovery import DOMAIN
+from support.names import name_server, system_file, without_ipv6
 from support.servers import ETCD, ETCDCTLS, SERVER, Server, environment, free_port, log_records, run, wait_until
-from test_discovery import DOMAIN, name_server
 
 
 class Gateway:
