@@ -4,6 +4,7 @@ import os
 import selectors
 import socket
 import threading
+import time
 from typing import Callable, Iterator
 
 from support.capacity import FEW_DESCRIPTORS, OPENINGS, WITH_FEW_DESCRIPTORS, idle_connections, raise_descriptor_limit
@@ -12,7 +13,7 @@ from support.cluster import Cluster, Location, Loopback, Member, Settings
 from support.http2 import headers, message
 from support.http2_client import HTTP2Client
 from support.proxy import Proxied
-from support.servers import wait_until
+from support.servers import Server, wait_until
 
 
 def renew(leader: Member, client: HTTP2Client, stream_count: int, count: int, meanwhile: Callable[[], None] = lambda: None) -> None:
@@ -141,6 +142,17 @@ def test_a_leader_with_many_peer_urls() -> None:
         with follower.client() as client:
             responses = list(client.channel.stream_stream("/etcdserverpb.Lease/LeaseKeepAlive")(iter([b"\x08\x01"] * 4000), timeout=60))
         check("the follower has forwarded all renewals", len(responses) == 4000 and cluster.leader() is leader, len(responses))
+
+
+def test_a_stop_during_a_dial_to_a_member_with_many_peer_urls() -> None:
+    """After the stop, each remaining URL fails at once, which must not overflow the stack."""
+    with Server() as server, server.client() as client, socket.create_server(("", 0), backlog=0) as silent, \
+            socket.create_connection(("127.0.0.1", port := silent.getsockname()[1])):  # fills the backlog
+        urls = [f"http://127.1.{number // 250}.{number % 250 + 1}:{port}".encode() for number in range(20_000)]
+        client.call("Cluster/MemberAdd", timeout=60, peerURLs=urls, isLearner=True)
+        time.sleep(6)  # the leader asks for the versions every 4 s
+        server.process.terminate()
+        assert server.process.wait(60) == 0, server.log_tail()
 
 
 def test_followers_close_their_connections_to_a_former_leader() -> None:

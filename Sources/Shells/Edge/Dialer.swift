@@ -42,6 +42,9 @@ package struct Dialer: Sendable {
         settings.tls?.watchFiles(on: poller)
     }
 
+    /// Whether the poller has closed. Each dial then fails before `connect` returns.
+    package var isClosed: Bool { poller.isClosed }
+
     /// Connects to an endpoint. Can be called on any thread.
     ///
     /// - Parameters:

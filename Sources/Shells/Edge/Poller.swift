@@ -120,6 +120,9 @@ package final class Poller: @unchecked Sendable {
         if !isCurrent { wake() }
     }
 
+    /// Whether `close` has ended. Any thread may ask.
+    var isClosed: Bool { work.withLock(\.isClosed) }
+
     /// Whether a task waits.
     package var hasTasks: Bool { work.withLock { !$0.tasks.isEmpty } }
 
@@ -243,7 +246,7 @@ package final class Poller: @unchecked Sendable {
                 return work.timers.popMin()
             }
             if let timer { take(timer)?(false) }
-            if work.withLock(\.isClosed) { break }
+            if isClosed { break }
         }
         // The observers are released after the change, because a connection calls `forget` when it is destroyed.
         withExtendedLifetime(exchange(&observers, with: [])) {}

@@ -64,6 +64,9 @@ package final class HTTPClient {
     private(set) var isStopped = false
     let maxIdleCount: Int
 
+    /// False after the end of the client or of its dialer. A request can then fail before `send` returns.
+    package var canConnect: Bool { !isStopped && !dialer.isClosed }
+
     /// Number of connecting, busy and idle connections for requests.
     var connectionCount: Int { pools.values.reduce(0) { $0 + $1.connections.count } }
 

@@ -48,8 +48,8 @@ enum PeerRequests {
         _ request: PeerRequest, _ httpRequest: HTTPClientRequest, _ attempts: PeerAttempts, _ hub: PeerHub,
         completion: @escaping (Result<PeerResponse, PeerRequestError>) -> Void
     ) {
-        // After a stop, each attempt would fail at once, and the calls for many URLs would overflow the stack.
-        guard let endpoint = attempts.endpoint, !hub.isStopped else { return completion(attempts.result) }
+        // During a stop, each attempt would fail at once, and the calls for many URLs would overflow the stack.
+        guard let endpoint = attempts.endpoint, hub.client.canConnect else { return completion(attempts.result) }
         var httpRequest = httpRequest
         httpRequest.isRepeatable = attempts.reusesConnection
         hub.client.send(httpRequest, to: endpoint).assumeIsolated().whenComplete { [httpRequest] outcome in
