@@ -131,6 +131,12 @@ def register(keys, name):
     return keys.call("KV/Put", key=PREFIX + b"members/" + name, value=name + b"=http://127.0.0.1:1")["header"]["revision"]
 
 
+def restart(registry, keys):
+    registry.kill()
+    registry.start()
+    assert wait_until(lambda: keys.unary("/etcdserverpb.Maintenance/Status")[0] == 0)
+
+
 @contextlib.contextmanager
 def paused(server):
     server.process.send_signal(signal.SIGSTOP)
@@ -146,21 +152,41 @@ def test_a_waiting_member_notices_a_deleted_registration(restarts_registry):
     with waiting_member() as (registry, keys, member):
         with paused(member):
             if restarts_registry:
-                registry.kill()
-                registry.start()
-                assert wait_until(lambda: keys.unary("/etcdserverpb.Maintenance/Status")[0] == 0)
+                restart(registry, keys)
             register(keys, b"deleted")
             keys.call("KV/DeleteRange", key=PREFIX + b"members/deleted")
             register(keys, b"replacement")
         assert has_logged(member, ",deleted=http"), member.log_tail()
 
 
+def test_a_compaction_of_other_keys_hides_no_registration():
+    with waiting_member() as (registry, keys, member):
+        with paused(member):
+            restart(registry, keys)
+            keys.call("KV/Compact", revision=[keys.call("KV/Put", key=b"other") for _ in range(3)][-1]["header"]["revision"])
+            register(keys, b"deleted")
+            keys.call("KV/DeleteRange", key=PREFIX + b"members/deleted")
+            register(keys, b"replacement")
+        assert has_logged(member, ",deleted=http"), member.log_tail()
+
+
+def test_a_watch_outlasts_the_credentials_of_its_member():
+    with waiting_member() as (_, keys, member):
+        for method, fields in (("UserAdd", {"name": b"root", "password": b"pw"}), ("RoleAdd", {"name": b"root"}),
+                               ("UserGrantRole", {"user": b"root", "role": b"root"}), ("AuthEnable", {})):
+            keys.call(f"Auth/{method}", **fields)
+        # The member logs this line after each check of its connection.
+        def line_count():
+            return member.log_tail(100_000).count("waiting for peers")
+        before = line_count()
+        assert wait_until(lambda: line_count() > before + 1), member.log_tail()
+        assert "retry connecting" not in member.log_tail(100_000)
+
+
 def test_a_waiting_member_survives_a_compaction_of_the_registry():
     with waiting_member() as (registry, keys, member):
         with paused(member):
-            registry.kill()
-            registry.start()
-            assert wait_until(lambda: keys.unary("/etcdserverpb.Maintenance/Status")[0] == 0)
+            restart(registry, keys)
             register(keys, b"second")
             keys.call("KV/Compact", revision=register(keys, b"third"))
         assert has_logged(member, ",second=http"), member.log_tail()

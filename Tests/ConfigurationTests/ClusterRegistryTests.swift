@@ -40,11 +40,15 @@ import Testing
             case .read where failureCount > 0, .watch where failureCount > 0:
                 failureCount -= 1
                 return .failed("timeout")
-            case .read(let key, let isPrefix):
+            case .read(let prefix, _, let past?):
+                let events = history.filter { $0.modRevision <= past && $0.key.starts(with: prefix) }
+                let latest = Dictionary(events.map { ($0.key, $0) }) { _, later in later }
+                return .records(latest.values.filter { !$0.value.isEmpty }, revision: revision)
+            case .read(let key, let isPrefix, nil):
                 let found = records.filter { isPrefix ? $0.key.starts(with: key) : $0.key == key }
                 return .records(found, revision: revision)
             case .watch(let prefix, let startRevision):
-                if startRevision < compactedRevision { return .compacted }
+                if startRevision < compactedRevision { return .compacted(revision: compactedRevision) }
                 let changes = history.filter { $0.modRevision >= startRevision && $0.key.starts(with: prefix) }
                 if changes.isEmpty {
                     waitCount += 1
@@ -123,10 +127,12 @@ import Testing
         #expect(join(keys) == .success("a=http://a:1,b=http://b:1,c3=http://c:3"))
     }
 
-    @Test(arguments: [0, 3]) func aWaitingMemberMissesNoRegistration(failureCount: Int) {
+    @Test(arguments: [0, 5], [false, true]) func aWaitingMemberMissesNoRegistration(failureCount: Int, compacts: Bool) {
         let keys = Keys(size: "3")
         keys.whileWaiting = { keys in
+            keys.put("other", "")
             keys.put("members/b", "b=http://b:1")
+            if compacts { keys.compact() }
             keys.put("members/b", "b=http://b:2")
             keys.put("members/c", "c=http://c:1")
             keys.delete("members/c")
@@ -134,6 +140,7 @@ import Testing
             keys.failureCount = failureCount
         }
         #expect(join(keys) == .success("a=http://a:1,b=http://b:1,c=http://c:1"))
+        #expect(keys.pauses.map { $0 / 1_000_000_000 } == Array([2, 4, 8, 8, 8].prefix(failureCount)))
     }
 
     @Test func aWaitingMemberReadsAgainAfterACompaction() {
@@ -144,7 +151,7 @@ import Testing
             if keys.waitCount == 1 { keys.compact() }
         }
         #expect(join(keys) == .success("a=http://a:1,m1=http://m:1,m2=http://m:2"))
-        #expect(keys.pauses == [2_000_000_000])
+        #expect(keys.pauses.isEmpty)
     }
 
     @Test func replacedRegistrationsCannotExhaustTheMemory() {

@@ -88,13 +88,14 @@ private struct BootstrapNetwork {
             return .names(choices.oneIn(3) ? (0..<choices.below(3)).map { _ in choices.pick(Self.hosts) } : [host])
         case .services:
             return .services(members.indices.map { (damaged(Self.hosts[$0]).text, choices.pick([2380, 2380, 0])) })
-        case .read(_, isPrefix: false):
+        case .read(_, isPrefix: false, _):
             let records = choices.oneIn(16) ? [] : [record(damaged("\(choices.oneIn(4) ? choices.number() : 2)"))]
             return .records(records, revision: 1)
-        case .read(_, isPrefix: true):
+        case .read(_, isPrefix: true, _):
             let records = registrations()
             return .records(records, revision: records[0].modRevision)
-        case .watch: return choices.oneIn(4) ? .compacted : .changes(choices.oneIn(4) ? [] : registrations())
+        case .watch where choices.oneIn(4): return .compacted(revision: Int64(truncatingIfNeeded: choices.number()))
+        case .watch: return .changes(choices.oneIn(4) ? [] : registrations())
         case .write, .pause: return .done
         }
     }

@@ -269,6 +269,8 @@
     case registrationOrderIgnored
     /// After a failed watch, a waiting member reads the current registrations, and so misses a deleted one.
     case registryReadAfterFailure
+    /// The same after a compaction, although the registry still has the deleted one.
+    case registryHistorySkipped
 
     // MARK: Shutdown
 

@@ -14,7 +14,9 @@ package enum BootstrapRequest: Equatable, Sendable {
     /// Look up SRV records. Response: `services`.
     case services(name: String)
     /// Read a key in the registry, or all keys with this prefix. Response: `records`.
-    case read(key: Bytes, isPrefix: Bool)
+    ///
+    /// - Parameter revision: Nil for the current one.
+    case read(key: Bytes, isPrefix: Bool, revision: Int64? = nil)
     /// Wait a short time for changes of the keys with this prefix, from this revision on. It follows the last revision
     /// in a response. Response: `changes` or `compacted`.
     case watch(prefix: Bytes, startRevision: Int64)
@@ -31,12 +33,12 @@ package enum BootstrapResponse: Sendable {
     case names([String])
     /// In the order in which they should be tried.
     case services([(host: String, port: UInt16)])
-    /// The records at this revision of the registry.
+    /// The records, and the current revision of the registry.
     case records([KeyValue], revision: Int64)
     /// The records of all events of some revisions, oldest first; possibly none. A deleted key has no value.
     case changes([KeyValue])
-    /// The registry no longer has the first revision of a watch.
-    case compacted
+    /// The registry no longer has the first revision of a watch. Its oldest revision is this one.
+    case compacted(revision: Int64)
     case done
     /// Any request can fail, with this reason.
     case failed(String)

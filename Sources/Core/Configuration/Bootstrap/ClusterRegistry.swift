@@ -30,7 +30,8 @@ struct ClusterRegistry {
     /// The request in progress.
     private enum Phase {
         case readingSize
-        case readingMembers(size: Int)
+        /// At the current revision, or at that of a compaction.
+        case readingMembers(size: Int, revision: Int64?)
         case watching(size: Int, after: Int64)
         case writing
         case pausing(beforeWriting: Bool)
@@ -40,14 +41,16 @@ struct ClusterRegistry {
         case missing
         case written
         /// The cluster lacks members. The known ones are in the order of their registration, and complete up to
-        /// `revision`, which is nil after a compaction.
-        case waiting(size: Int, members: [KeyValue], revision: Int64?)
+        /// `revision`.
+        case waiting(size: Int, members: [KeyValue], revision: Int64)
     }
 
     /// Maximum size of the registrations that a waiting member keeps.
     private static let maxKeptByteCount = 16 << 20
     /// Maximum number of times that the retry delay doubles: it grows from 2 s to 256 s.
     private static let greatestDoublingCount = 8
+    /// The same for a waiting member, which the others may need for their quorum: its delay grows to 8 s.
+    private static let greatestWaitingDoublingCount = 3
 
     private let token: String
     private let id: MemberID
@@ -76,17 +79,14 @@ struct ClusterRegistry {
             guard let record = records.first else { throw failure("size key not found") }
             guard let size = Int(record.value.text), size > 0 else { throw failure("size key is bad") }
             return readMembers(size: size)
-        case (.readingMembers(let size), .records(let records, let revision)):
-            return try decide(records, size: size, revision: revision, &log)
+        case (.readingMembers(let size, let requested), .records(let records, let current)):
+            return try decide(records, size: size, revision: requested ?? current, &log)
         case (.watching(let size, let revision), .changes(let records)):
             return try decide(records, size: size, revision: records.last?.modRevision ?? revision, &log)
-        case (.watching, .compacted):
-            guard case .waiting(let size, let members, _) = registration else {
-                unreachable("only a waiting member watches")
-            }
+        case (.watching(let size, let revision), .compacted(let oldest)):
+            guard oldest > revision else { return retry(EtcdError.compacted.message, &log) }
             reached(.bootstrapRegistryCompacted)
-            registration = .waiting(size: size, members: members, revision: nil)
-            return retry(EtcdError.compacted.message, &log)
+            return readMembers(size: size, revision: Canary.registryHistorySkipped.isChosen ? nil : oldest)
         case (.writing, _):
             registration = .written
             failureCount = 0
@@ -103,17 +103,15 @@ struct ClusterRegistry {
             phase = .readingSize
             return .request(.read(key: key("_config/size"), isPrefix: false))
         case .waiting(let size, _, let revision):
-            guard let revision, !(Canary.registryReadAfterFailure.isChosen && failureCount > 0) else {
-                return readMembers(size: size)
-            }
+            if Canary.registryReadAfterFailure.isChosen, failureCount > 0 { return readMembers(size: size) }
             phase = .watching(size: size, after: revision)
             return .request(.watch(prefix: key("members"), startRevision: min(revision, .max - 1) + 1))
         }
     }
 
-    private mutating func readMembers(size: Int) -> Step {
-        phase = .readingMembers(size: size)
-        return .request(.read(key: key("members"), isPrefix: true))
+    private mutating func readMembers(size: Int, revision: Int64? = nil) -> Step {
+        phase = .readingMembers(size: size, revision: revision)
+        return .request(.read(key: key("members"), isPrefix: true, revision: revision))
     }
 
     private mutating func write() -> Step {
@@ -160,7 +158,9 @@ struct ClusterRegistry {
     private mutating func retry(_ reason: String, _ log: inout [BootstrapLogLine]) -> Step {
         reached(.bootstrapRegistryRetried)
         let isWriting = if case .writing = phase { true } else { false }
-        failureCount = min(failureCount + 1, Self.greatestDoublingCount)
+        let limit =
+            if case .waiting = registration { Self.greatestWaitingDoublingCount } else { Self.greatestDoublingCount }
+        failureCount = min(failureCount + 1, limit)
         let seconds = UInt64(1) << UInt64(failureCount)
         let step = isWriting ? "register member itself" : "cluster status check"
         log.append(

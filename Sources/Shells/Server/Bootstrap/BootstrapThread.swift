@@ -88,7 +88,8 @@ final class BootstrapThread: Sendable {
             case .addresses(let host, let waits):
                 return .names(waits ? try resolver.addresses(of: host) : try NameResolver.addresses(of: host))
             case .services(let name): return .services(try NameResolver.services(name).map { ($0.target, $0.port) })
-            case .read(let key, let isPrefix): return try store.read(key, isPrefix: isPrefix)
+            case .read(let key, let isPrefix, let revision):
+                return try store.read(key, isPrefix: isPrefix, at: revision)
             case .watch(let prefix, let revision): return try store.changes(of: prefix, from: revision)
             case .write(let key, let value): try store.write(key, value)
             case .pause(let nanoseconds): Pause.sleep(nanoseconds: nanoseconds)

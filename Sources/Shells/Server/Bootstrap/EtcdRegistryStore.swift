@@ -55,9 +55,9 @@ final class EtcdRegistryStore {
         client.take()?.close()
     }
 
-    func read(_ key: Bytes, isPrefix: Bool) throws(EtcdError) -> BootstrapResponse {
+    func read(_ key: Bytes, isPrefix: Bool, at revision: Int64?) throws(EtcdError) -> BootstrapResponse {
         var request = RangeRequest()
-        request.key = key
+        (request.key, request.revision) = (key, revision ?? 0)
         if isPrefix { request.rangeEnd = Self.end(ofPrefix: key) }
         let response: RangeResponse = try call("/etcdserverpb.KV/Range", request)
         return .records(response.kvs, revision: response.header?.revision ?? 0)
@@ -92,16 +92,18 @@ final class EtcdRegistryStore {
             case .failed(let error): throw error
             case .finished: throw EtcdError(.unavailable, "the watch has ended")
             case .message(let response):
-                if response.compactRevision != 0 { return .compacted }
+                if response.compactRevision != 0 { return .compacted(revision: response.compactRevision) }
                 if response.canceled { throw EtcdError(.unavailable, response.cancelReason.text) }
                 // A mere confirmation is no success, or a server that ends each watch would be called without a pause.
                 if !response.events.isEmpty { return .changes(response.events.compactMap(\.kv)) }
             }
         }
-        // A watch is also quiet if its connection is broken, or if its server has lost the quorum.
+        // A watch is also quiet if its connection is broken. It needs neither a quorum nor a valid token to continue,
+        // so any response of the server suffices.
         var probe = RangeRequest()
-        probe.key = prefix
-        _ = try client.call("/etcdserverpb.KV/Range", probe, returning: RangeResponse.self).get()
+        (probe.key, probe.serializable) = (prefix, true)
+        let result = client.call("/etcdserverpb.KV/Range", probe, returning: RangeResponse.self)
+        if case .failure(let error) = result, [.deadlineExceeded, .unavailable].contains(error.code) { throw error }
         return .changes([])
     }
 

@@ -144,8 +144,8 @@ package struct CanaryHunt: Sendable {
         case .responsesIgnoreShares, .streamsIgnoreShares: Self(.overload, 2, "rounds=1")
         case .gatewayStreamsStall: Self(.member, 60)
         case .frontEndsStayPaused: Self(.cluster, 10, "front-ends=2,watches=3")
-        case .lostMembersFoundAgain, .lostMembersJoinAgain, .registrationOrderIgnored, .registryReadAfterFailure:
-            Self(.cluster, 30)
+        case .lostMembersFoundAgain, .lostMembersJoinAgain, .registrationOrderIgnored: Self(.cluster, 30)
+        case .registryReadAfterFailure, .registryHistorySkipped: Self(.cluster, 40, "registry=1,requests=50")
         case .earlyMessagesOutliveCalls: Self(.cluster, 20, "user-requests=1000,members=3")
         case .probesWaitForQuorum: Self(.cluster, 2)
         case .shutdownExpiresLeases: Self(.cluster, 40, "members=1,leases=20,\(longDiskHangs),faults.slow-disk=60")

@@ -23,8 +23,8 @@ extension ClusterSimulation {
         var lost: (id: MemberID, isKnown: Bool)?
         /// The URLs to which it has sent requests.
         var contacted = Set<String>()
-        /// Whether it watches the registry, and so must not depend on keys that may have been deleted since.
-        var isWatching = false
+        /// Whether it has watched the registry. The last founder's key may have been deleted since.
+        var hasWatched = false
         /// The time of the next step, and the response that arrives then.
         var time: UInt64
         var response: BootstrapResponse?
@@ -115,18 +115,21 @@ extension ClusterSimulation {
             hosts[index].wake(now: now)
             member.receive(HTTPRequest(method: "GET", path: path), number)
             try drain(index)
-        case .read(let key, let isPrefix):
+        case .read(let key, let isPrefix, let revision):
             guard !isLost else { return }
             let records =
                 isPrefix
-                ? registry.members(deleting: starter.isWatching ? settings.memberCount : nil)
+                ? registry.members(at: revision, deleting: starter.hasWatched ? settings.memberCount : nil)
                 : [SimulatedRegistry.record(key, Bytes(text: "\(settings.memberCount)"), revision: 0)]
             starter.response = .records(records, revision: registry.revision)
         case .watch(_, let startRevision):
-            let (changes, isCompacted) = (registry.changes(from: startRevision), seeds.below(20) == 0)
-            starter.isWatching = isLost || !isCompacted
+            let changes = registry.changes(from: startRevision)
+            starter.hasWatched = true
             if changes.isEmpty { starter.time += UInt64(seeds.below(500_000_000)) }
-            if !isLost { starter.response = isCompacted ? .compacted : .changes(changes) }
+            guard !isLost else { return }
+            starter.response =
+                !changes.isEmpty && seeds.below(4) == 0
+                ? .compacted(revision: changes[seeds.below(changes.count)].modRevision) : .changes(changes)
         case .write(let key, let value):
             registry.write(key, value, size: settings.memberCount)
             if !isLost { starter.response = .done }
@@ -197,9 +200,13 @@ struct SimulatedRegistry {
         return record
     }
 
-    /// Returns the registrations in the order of their keys, without the one of this revision.
-    func members(deleting deleted: Int?) -> [KeyValue] {
-        history.filter { Int($0.createRevision) != deleted }.sorted { $0.key.precedes($1.key) }
+    /// Returns the registrations in the order of their keys.
+    ///
+    /// - Parameter deleted: The revision of a registration that only past revisions contain.
+    func members(at revision: Int64?, deleting deleted: Int?) -> [KeyValue] {
+        let records =
+            revision.map { Array(history.prefix(Int($0))) } ?? history.filter { Int($0.createRevision) != deleted }
+        return records.sorted { $0.key.precedes($1.key) }
     }
 
     func changes(from revision: Int64) -> [KeyValue] { history.filter { $0.modRevision >= revision } }
