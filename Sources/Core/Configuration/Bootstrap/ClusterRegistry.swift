@@ -10,9 +10,9 @@ internal import Primitives
 /// /_etcd/registry/TOKEN/members/ID       name=URL,name=URL of a member
 /// ```
 ///
-/// If more members register, the cluster consists of those that registered first. As in etcd, a member that waits
-/// for others watches the registrations, and keeps the size and the first value of each. It must not miss a deleted
-/// one, whose member may be running.
+/// If more members register, the earliest registrations determine the cluster. As in etcd, a waiting member watches
+/// the registrations. It keeps the size and the first value of each registration. It must not miss a deleted
+/// registration, whose member may be running.
 ///
 /// ```
 ///  reading the size ──> reading the members ──────> complete

@@ -123,7 +123,7 @@ final class EtcdRegistryStore {
         try atAnyEndpoint { client throws(EtcdError) in try client.call(path, request).get() }
     }
 
-    /// Makes a call to one endpoint after another until one succeeds, starting with the last one that succeeded.
+    /// Tries the endpoints in order until the call succeeds, starting with the last successful endpoint.
     private func atAnyEndpoint<Value>(_ call: (EtcdClient) throws(EtcdError) -> Value) throws(EtcdError) -> Value {
         var failure = EtcdError(.unavailable, "there are no endpoints")
         var hasTimedOut = false
