@@ -112,7 +112,8 @@ final class IndexNode: @unchecked Sendable {
 
     /// Returns the shortest separator that sorts after `left` and not after `right`.
     static func separator(_ left: Bytes, _ right: Bytes) -> Bytes {
-        let common = zip(left, right).prefix { $0 == $1 }.count
+        var common = 0
+        while common < left.count, left[common] == right[common] { common += 1 }
         return Bytes(right[...common])
     }
 
