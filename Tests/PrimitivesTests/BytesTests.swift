@@ -11,6 +11,15 @@ import Testing
         #expect(Bytes(text: safe.text) == safe)
     }
 
+    @Test func theEndOfAPrefixFollowsAllOfItsKeys() {
+        #expect(Bytes(text: "a/").prefixEnd == Bytes(text: "a0"))
+        #expect(Bytes([1, 0xfe, 0xff, 0xff]).prefixRangeEnd == [1, 0xff])
+        for prefix: Bytes in [[], [0xff, 0xff]] {
+            #expect(prefix.prefixEnd == nil)
+            #expect(prefix.prefixRangeEnd == [0])
+        }
+    }
+
     @Test func bytesAreComparedAsUnsignedNumbers() {
         let ordered: [Bytes] = [[], [0], [0, 0], [0, 0xff], [1], [0x7f], [0x80], [0xff], [0xff, 0]]
         for (i, left) in ordered.enumerated() {

@@ -22,6 +22,17 @@ extension Array where Element == UInt8 {
         "\"" + Bytes(prefix(256)).text.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"") + "\""
     }
 
+    /// The first key after all keys with this prefix; nil if there is none.
+    package var prefixEnd: Bytes? {
+        guard let last = lastIndex(where: { $0 < 0xFF }) else { return nil }
+        var end = Bytes(self[...last])
+        end[last] += 1
+        return end
+    }
+
+    /// The `range_end` of a request for all keys with this prefix. In etcd's API, a single NUL means no end.
+    package var prefixRangeEnd: Bytes { prefixEnd ?? [0] }
+
     /// Returns whether these bytes sort before `other`. The comparison is bytewise and unsigned; a prefix sorts before
     /// a longer string.
     ///

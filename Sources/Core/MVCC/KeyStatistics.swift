@@ -98,14 +98,9 @@ extension PrefixesRequest {
     package var range: RangeRequest {
         var range = RangeRequest()
         range.key = prefix.isEmpty ? [0] : prefix
-        range.rangeEnd = prefix.prefixEnd ?? [0]
+        range.rangeEnd = prefix.prefixRangeEnd
         return range
     }
-}
-
-extension Bytes {
-    /// The first key after all keys with this prefix; nil if there is none.
-    fileprivate var prefixEnd: Bytes? { lastIndex { $0 < 0xFF }.map { self[..<$0] + [self[$0] + 1] } }
 }
 
 extension MVCCStore {

@@ -11,9 +11,6 @@ enum LockRequests {
     /// Returns the common prefix of all keys of a lock or election.
     static func prefix(_ name: Bytes) -> Bytes { name + [UInt8(ascii: "/")] }
 
-    /// Returns the exclusive upper bound of all keys with a prefix that ends with a slash.
-    private static func end(of prefix: Bytes) -> Bytes { prefix.dropLast() + [UInt8(ascii: "/") + 1] }
-
     private static func compare(_ key: Bytes, createRevision: Int64) -> Compare {
         var compare = Compare()
         compare.target = .create
@@ -67,7 +64,7 @@ enum LockRequests {
     /// Counts the keys with a prefix.
     static func count(_ prefix: Bytes) -> RequestOp {
         var request = get(prefix)
-        request.rangeEnd = end(of: prefix)
+        request.rangeEnd = prefix.prefixRangeEnd
         request.countOnly = true
         return operation(.range(request))
     }
@@ -102,7 +99,7 @@ enum LockRequests {
     /// Deletes a key if another key with the prefix was created before `createRevision`.
     static func deleteUnlessOldest(_ key: Bytes, createRevision: Int64, in prefix: Bytes) -> TxnRequest {
         var noneIsOlder = compare(prefix, createRevision: createRevision - 1)
-        noneIsOlder.rangeEnd = end(of: prefix)
+        noneIsOlder.rangeEnd = prefix.prefixRangeEnd
         noneIsOlder.result = .greater
         var txn = TxnRequest()
         txn.compare = [noneIsOlder]
@@ -125,7 +122,7 @@ enum LockRequests {
 
     private static func candidates(_ prefix: Bytes, _ order: SortOrder) -> RangeRequest {
         var request = get(prefix)
-        request.rangeEnd = end(of: prefix)
+        request.rangeEnd = prefix.prefixRangeEnd
         request.limit = 1
         request.sortTarget = .create
         request.sortOrder = order
@@ -146,7 +143,7 @@ enum LockRequests {
     /// Watches all keys with a prefix for puts after `revision`.
     static func watchPuts(_ prefix: Bytes, after revision: Int64) -> WatchCreateRequest {
         var request = watch(prefix, after: revision, without: [.noDelete])
-        request.rangeEnd = end(of: prefix)
+        request.rangeEnd = prefix.prefixRangeEnd
         return request
     }
 }

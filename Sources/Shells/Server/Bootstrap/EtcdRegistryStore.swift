@@ -58,7 +58,7 @@ final class EtcdRegistryStore {
     func read(_ key: Bytes, isPrefix: Bool, at revision: Int64?) throws(EtcdError) -> BootstrapResponse {
         var request = RangeRequest()
         (request.key, request.revision) = (key, revision ?? 0)
-        if isPrefix { request.rangeEnd = Self.end(ofPrefix: key) }
+        if isPrefix { request.rangeEnd = key.prefixRangeEnd }
         let response: RangeResponse = try call("/etcdserverpb.KV/Range", request)
         return .records(response.kvs, revision: response.header?.revision ?? 0)
     }
@@ -76,7 +76,7 @@ final class EtcdRegistryStore {
         -> EtcdStream<WatchRequest, WatchResponse>
     {
         var (request, creation) = (WatchRequest(), WatchCreateRequest())
-        (creation.key, creation.rangeEnd, creation.startRevision) = (prefix, Self.end(ofPrefix: prefix), revision)
+        (creation.key, creation.rangeEnd, creation.startRevision) = (prefix, prefix.prefixRangeEnd, revision)
         request.requestUnion = .create(creation)
         let stream: EtcdStream<WatchRequest, WatchResponse> = client.openStream("/etcdserverpb.Watch/Watch")
         stream.send(request)
@@ -106,9 +106,6 @@ final class EtcdRegistryStore {
         if case .failure(let error) = result, [.deadlineExceeded, .unavailable].contains(error.code) { throw error }
         return .changes([])
     }
-
-    /// - Parameter prefix: Its last byte is a letter.
-    private static func end(ofPrefix prefix: Bytes) -> Bytes { prefix.dropLast() + [prefix[prefix.count - 1] + 1] }
 
     func write(_ key: Bytes, _ value: Bytes) throws(EtcdError) {
         var request = PutRequest()

@@ -246,9 +246,5 @@ package struct KeySpace: Sendable {
     }
 
     /// Exclusive end of the range that contains all keys.
-    package var rangeEnd: Bytes {
-        var end = prefix
-        end[end.count - 1] += 1
-        return end
-    }
+    package var rangeEnd: Bytes { prefix.prefixRangeEnd }
 }
