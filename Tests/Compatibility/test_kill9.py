@@ -4,6 +4,7 @@ three times each during a file commit, a cut of the log segment, a compaction an
 The test finds these moments by watching the files, and verifies them with the contents of the files after the kill. After each kill, every
 acknowledged write must exist, no revision may decrease, HashKV must be unchanged at earlier revisions, and the database file must pass the page check. A
 watch of all keys continues across the kills. It must receive every acknowledged write once and in order, and nothing else."""
+import glob
 import json
 import os
 import threading
@@ -13,7 +14,7 @@ import pytest
 
 from support.bolt import BoltFile, main_revision
 from support.checks import check, note
-from support.kills import SEED, WRITES, AnyMoment, Trial
+from support.kills import IN_MODIFY, IN_MOVED_TO, SEED, WRITES, AnyMoment, Trial, kill_at_event
 from support.servers import Server
 from support.wal import SEGMENT_BYTES, is_preallocated, last_entry, segments
 
@@ -49,13 +50,11 @@ class SegmentCut:
     name, sizes, followed = "segment cut", (100,) * 8 + (1_000_000,), False
 
     def wait(self, trial, _):
+        """Kills the server when it renames the next segment, and in every other round already when it writes the header."""
         folder = trial.server.path("wal")
-        before, end = len(segments(folder)), time.monotonic() + 60
         self.left_over = set(self.unnamed_segments(folder))
-        kind = trial.random.choice(["header", "renamed"])
-        while time.monotonic() < end:
-            if len(segments(folder)) > before or (kind == "header" and set(self.unnamed_segments(folder)) - self.left_over):
-                return
+        prepared = glob.glob(os.path.join(folder, "*.tmp")) if trial.kills % 2 else []
+        kill_at_event(trial.server.process, {folder: IN_MOVED_TO, **dict.fromkeys(prepared, IN_MODIFY)})
 
     @staticmethod
     def unnamed_segments(folder):
@@ -172,7 +171,7 @@ kills = []
 
 
 @pytest.mark.parametrize("moment, least, most", [
-    (FileCommit(), 6, 20), (SegmentCut(), 4, 120), (Compaction(), 4, 20), (Defragmentation(), 4, 20)], ids=lambda it: getattr(it, "name", None))
+    (FileCommit(), 6, 20), (SegmentCut(), 4, 20), (Compaction(), 4, 20), (Defragmentation(), 4, 20)], ids=lambda it: getattr(it, "name", None))
 def test_kills_during(moment, least, most):
     kills.append(rounds(moment, least, most))
 

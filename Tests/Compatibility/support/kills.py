@@ -1,6 +1,9 @@
 """Kills a server repeatedly under load, and checks that it loses no acknowledged write."""
+import ctypes
+import fcntl
 import os
 import random
+import signal
 import sys
 import time
 
@@ -11,6 +14,20 @@ from support.servers import Server
 
 WRITES, WRITERS = 500, 16
 SEED = int(os.environ.get("SEED", "1"))
+IN_MODIFY, IN_MOVED_TO = 0x2, 0x80  # <sys/inotify.h>
+
+
+def kill_at_event(process, events):
+    """Lets the kernel kill a process in the system call that causes one of the `events`, {path: inotify mask}, and waits for its end. A test that
+    polls the files misses most moments that last only as long as a sync."""
+    libc = ctypes.CDLL(None)
+    with open(libc.inotify_init1(os.O_CLOEXEC), "rb", buffering=0) as notifications:
+        fcntl.fcntl(notifications, fcntl.F_SETOWN, process.pid)
+        fcntl.fcntl(notifications, fcntl.F_SETSIG, signal.SIGKILL)
+        fcntl.fcntl(notifications, fcntl.F_SETFL, os.O_ASYNC)
+        for path, mask in events.items():
+            assert libc.inotify_add_watch(notifications.fileno(), os.fsencode(path), mask) >= 0, path
+        process.wait(120)
 
 
 class Trial:
@@ -42,7 +59,7 @@ class Trial:
                 time.sleep(0.005)
             self.read_hash(client)
             moment.wait(self, client)
-            if not self.server.alive():
+            if self.server.process.poll() not in (None, -signal.SIGKILL):
                 self.errors.append(f"the server stopped by itself: {self.server.log_tail(500)}")
             end(self.server)
         acknowledged = len(self.ledger.recent)
