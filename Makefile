@@ -1,8 +1,10 @@
 # Common tasks. Each target runs a script or a command that can also be run by hand.
 SWIFT ?= swift
 RELEASE = .build/release/martlet
+# The compiler needs a tenth less CPU time with the server's allocator.
+COMPILE = LD_PRELOAD=libjemalloc.so.2 $(SWIFT) build
 # Swift's libraries are linked statically, so that programs run on machines without Swift. All products use the same options, so that they share builds.
-BUILD = $(SWIFT) build -c release --static-swift-stdlib --product
+BUILD = $(COMPILE) -c release --static-swift-stdlib --product
 # The simulator has a separate build, because its core contains known bugs and coverage marks, which released programs must not contain.
 SIMULATOR = .build/simulation/release/martlet-sim
 HOURS ?= 1
@@ -41,14 +43,14 @@ coverage: dependencies ## report the lines of the core that no seed and no unit 
 check: test-dependencies
 	Scripts/check
 
-unit-build: test-dependencies
-	$(SWIFT) build --build-tests --quiet
+unit-build: test-dependencies ## UNIT_BUILD contains further options for the build
+	$(COMPILE) --build-tests --quiet $(UNIT_BUILD)
 
 unit: unit-build ## a test that hangs fails after 20 minutes
 	SWIFT_BACKTRACE=threads=crashed,registers=none,images=none timeout --verbose 20m $(SWIFT) test --skip-build --quiet
 
 simulator: dependencies ## build the simulator, which also checks the recorded histories of the cluster tests
-	$(SWIFT) build --traits Simulation -c release --static-swift-stdlib --scratch-path .build/simulation --product martlet-sim
+	$(COMPILE) --traits Simulation -c release --static-swift-stdlib --scratch-path .build/simulation --product martlet-sim
 
 simulation: simulator release test-dependencies ## run the simulations of `make test`; SIMULATION contains arguments for the script
 	Scripts/test-simulation $(SIMULATION)
