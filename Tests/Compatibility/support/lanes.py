@@ -19,7 +19,7 @@ LONG = ["differential", "kill9", "deploy", "package", "mixed_clusters", "cluster
 
 
 def pytest_addoption(parser):
-    parser.addoption("--lanes", type=int, default=2, help="number of files to run at a time; 0 runs all tests in this process, for example for a debugger")
+    parser.addoption("--lanes", type=int, default=3, help="number of files to run at a time; 0 runs all tests in this process, for example for a debugger")
     parser.addoption("--reports", help="write the reports of this process to a file")
 
 
