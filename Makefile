@@ -12,7 +12,7 @@ HOURS ?= 1
 FIRST ?= $(shell date +%s)0000
 KINDS ?= cluster,member,raft,overload,forwarding,points
 
-.PHONY: run quick nightly coverage release deb test unit unit-build simulator simulation compatibility docs-test check fix fuzz sanitizers sim soak soak-cluster soak-faults bench fresh oracles clean dependencies test-dependencies
+.PHONY: run quick nightly coverage release deb test unit unit-build simulator simulation canaries compatibility docs-test check fix fuzz sanitizers sim soak soak-cluster soak-faults bench fresh oracles clean dependencies test-dependencies
 
 run: dependencies ## start one member on 127.0.0.1:2379 with its data in ./default.etcd
 	$(BUILD) martlet
@@ -34,8 +34,8 @@ test: test-dependencies
 quick: dependencies ## run the checks, the unit tests of the core and 20 seeds; installs nothing that `make run` does not need
 	Scripts/quick
 
-nightly: ## run the fuzzers, the sanitizers, the soak tests and new seeds, one after another; continues after a failure
-	$(MAKE) --jobs=1 --keep-going fuzz sanitizers soak soak-cluster soak-faults sim
+nightly: ## run the fuzzers, the sanitizers, the soak tests, the canaries and new seeds, one after another; continues after a failure
+	$(MAKE) --jobs=1 --keep-going fuzz sanitizers soak soak-cluster soak-faults canaries sim
 
 coverage: dependencies ## report the lines of the core that no seed and no unit test executes
 	Scripts/coverage
@@ -54,6 +54,9 @@ simulator: dependencies ## build the simulator, which also checks the recorded h
 
 simulation: simulator release test-dependencies ## run the simulations of `make test`; SIMULATION contains arguments for the script
 	Scripts/test-simulation $(SIMULATION)
+
+canaries: simulator release ## check that each planted bug is found, and that its seed passes without it
+	Scripts/check-canaries
 
 compatibility: release simulator oracles
 	Scripts/test-compatibility
