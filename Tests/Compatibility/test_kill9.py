@@ -50,11 +50,12 @@ class SegmentCut:
     name, sizes, followed = "segment cut", (100,) * 8 + (1_000_000,), False
 
     def wait(self, trial, _):
-        """Kills the server when it renames the next segment, and in every other round already when it writes the header."""
+        """Kills the server when it renames the next segment, and in every other round already when it writes the header. Returns that it has killed it."""
         folder = trial.server.path("wal")
         self.left_over = set(self.unnamed_segments(folder))
         prepared = glob.glob(os.path.join(folder, "*.tmp")) if trial.kills % 2 else []
         kill_at_event(trial.server.process, {folder: IN_MOVED_TO, **dict.fromkeys(prepared, IN_MODIFY)})
+        return True
 
     @staticmethod
     def unnamed_segments(folder):

@@ -58,8 +58,8 @@ class Trial:
             while len(self.ledger.recent) < WRITES and self.server.alive() and any(writer.is_alive() for writer in writers):
                 time.sleep(0.005)
             self.read_hash(client)
-            moment.wait(self, client)
-            if self.server.process.poll() not in (None, -signal.SIGKILL):
+            has_killed = moment.wait(self, client)
+            if self.server.process.poll() != (-signal.SIGKILL if has_killed else None):
                 self.errors.append(f"the server stopped by itself: {self.server.log_tail(500)}")
             end(self.server)
         acknowledged = len(self.ledger.recent)
