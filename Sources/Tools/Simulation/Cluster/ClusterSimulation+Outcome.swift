@@ -88,10 +88,6 @@ extension ClusterSimulation {
 ///
 /// A run with little activity tests little, however long it is (docs/simulation.md).
 struct LoadCount {
-    /// Minimum numbers of requests per second and of faults per minute.
-    static let requestsPerSecond: UInt64 = 20
-    static let faultsPerMinute = 1
-
     private static let minute: UInt64 = 60_000_000_000
     private var start: UInt64 = 0
     private var requestCount: UInt64 = 0
@@ -110,7 +106,7 @@ struct LoadCount {
 
     /// Returns whether the clients must send more requests to reach the minimum in this minute, with a small reserve.
     func isBehind(now: UInt64) -> Bool {
-        requestCount * 1_000_000_000 < (Self.requestsPerSecond + 2) * (now - min(now, start))
+        requestCount * 1_000_000_000 < (RunOutcome.leastOperationsASecond + 2) * (now - min(now, start))
     }
 
     /// Ends the phase with client requests. An incomplete minute is counted with its actual length.
@@ -125,7 +121,9 @@ struct LoadCount {
 
     private mutating func close(_ end: UInt64) {
         let length = end - start
-        if requestCount * 1_000_000_000 >= Self.requestsPerSecond * length, faultCount >= Self.faultsPerMinute {
+        if requestCount * 1_000_000_000 >= RunOutcome.leastOperationsASecond * length,
+            faultCount >= RunOutcome.leastFaultsAMinute
+        {
             countedNanoseconds += length
         }
         (start, requestCount, faultCount) = (end, 0, 0)

@@ -17,9 +17,10 @@ package enum ClusterRun: SeededRun {
             if isTraced { failure.recordedHistory = simulation.recordedHistory.recorded }
             throw failure
         }
-        var result = RunOutcome(
+        // Time is counted minute by minute, without the final phase in which all faults are repaired.
+        return RunOutcome(
             traceHash: outcome.traceHash, virtualNanoseconds: outcome.virtualNanoseconds,
-            leastNanoseconds: 300_000_000_000, operationCount: outcome.requestCount,
+            busyNanoseconds: outcome.countedNanoseconds, leastNanoseconds: 0, operationCount: outcome.requestCount,
             faultCounts: outcome.faultCounts,
             counts: [
                 "acknowledged writes": outcome.acknowledgedWriteCount, "reads": outcome.readCount,
@@ -33,9 +34,6 @@ package enum ClusterRun: SeededRun {
                 "cores at rest": outcome.coreCount, "shutdowns completed": outcome.shutdownCount,
                 "bootstraps completed": outcome.bootstrapCount,
             ])
-        // Time is counted minute by minute, without the final phase in which all faults are repaired.
-        result.countedNanoseconds = outcome.countedNanoseconds
-        return result
     }
 }
 

@@ -68,7 +68,7 @@ package struct RunOutcome: Equatable, Codable, Sendable {
     package var virtualNanoseconds: UInt64
     /// Virtual time with sufficient activity, in nanoseconds: at least 20 client operations per second and one fault
     /// per minute.
-    package var countedNanoseconds: UInt64
+    package let countedNanoseconds: UInt64
     /// Number of client requests.
     package var operationCount: Int
     /// Number of faults of each kind, by name.
