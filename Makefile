@@ -12,7 +12,7 @@ HOURS ?= 1
 FIRST ?= $(shell date +%s)0000
 KINDS ?= cluster,member,raft,overload,forwarding,points
 
-.PHONY: run quick nightly coverage release deb test unit unit-build simulator simulation canaries compatibility docs-test check fix fuzz sanitizers sim soak soak-cluster soak-faults bench fresh oracles clean dependencies test-dependencies
+.PHONY: run quick nightly coverage release deb test unit unit-build unit-then-compatibility simulator simulation canaries compatibility docs-test check fix fuzz sanitizers sim soak soak-cluster soak-faults bench fresh oracles clean dependencies test-dependencies
 
 run: dependencies ## start one member on 127.0.0.1:2379 with its data in ./default.etcd
 	$(BUILD) martlet
@@ -23,13 +23,16 @@ release: dependencies
 	$(BUILD) martletutl
 
 # An optimized build uses little more than one core, so the builds, checks and downloads run together.
-# The compatibility tests often wait for timeouts, and the simulations use the CPU time that they leave.
+# The unit tests use little more than one core, and the compatibility tests often wait for timeouts. The simulations use the CPU time that they leave.
 test: test-dependencies
 	$(SWIFT) package resolve
 	$(MAKE) --jobs check oracles simulator release unit-build
-	$(MAKE) --jobs=1 unit
-	$(MAKE) --jobs compatibility simulation SIMULATION=--idle
+	$(MAKE) --jobs unit-then-compatibility simulation SIMULATION=--idle
 	@echo "all tests passed; $$(cat .build/skipped.txt)"
+
+unit-then-compatibility: release simulator oracles
+	$(MAKE) unit
+	Scripts/test-compatibility
 
 quick: dependencies ## run the checks, the unit tests of the core and 20 seeds; installs nothing that `make run` does not need
 	Scripts/quick
