@@ -170,8 +170,9 @@ def test_a_compaction_of_other_keys_hides_no_registration():
         assert has_logged(member, ",deleted=http"), member.log_tail()
 
 
-def test_a_watch_outlasts_the_credentials_of_its_member():
-    with waiting_member() as (_, keys, member):
+@pytest.mark.parametrize("flags", [[], ["--discovery-user=unknown", "--discovery-password=pw"]], ids=["anonymous", "user"])
+def test_a_watch_outlasts_the_credentials_of_its_member(flags):
+    with waiting_member(*flags) as (_, keys, member):
         for method, fields in (("UserAdd", {"name": b"root", "password": b"pw"}), ("RoleAdd", {"name": b"root"}),
                                ("UserGrantRole", {"user": b"root", "role": b"root"}), ("AuthEnable", {})):
             keys.call(f"Auth/{method}", **fields)

@@ -22,8 +22,8 @@ final class EtcdRegistryStore {
     private var client: EtcdClient?
     /// The open watch of that client.
     private var watch: EtcdStream<WatchRequest, WatchResponse>?
-    /// The metadata with the user's token; empty before the login.
-    private var credentials: [GRPCMetadataEntry] = []
+    /// The metadata with the user's token; nil before the login, and empty if the registry needs no token.
+    private var credentials: [GRPCMetadataEntry]?
     /// Timeout of a connection attempt in nanoseconds. It doubles if no endpoint succeeds and one has timed out, so
     /// that a slow lookup or handshake can complete.
     private var dialNanoseconds: UInt64
@@ -127,7 +127,7 @@ final class EtcdRegistryStore {
         for _ in endpoints {
             do throws(EtcdError) {
                 // Without a password, etcd's client does not log in (etcd v3.6 `client/v3/client.go`, `newClient`).
-                if !settings.user.isEmpty, !settings.password.isEmpty, credentials.isEmpty {
+                if !settings.user.isEmpty, !settings.password.isEmpty, credentials == nil {
                     credentials = try withClient { client throws(EtcdError) in
                         try client.authenticate(user: settings.user, password: settings.password)
                         return client.channel.metadata
@@ -139,7 +139,7 @@ final class EtcdRegistryStore {
                 hasTimedOut = hasTimedOut || error.code == .deadlineExceeded
                 // The connection may be silent, or the token may have expired.
                 close()
-                credentials = []
+                credentials = nil
                 current = (current + 1) % endpoints.count
             }
         }
@@ -159,7 +159,7 @@ final class EtcdRegistryStore {
         let client = try EtcdClient(connectingTo: endpoints[current], tls: tls, dialNanoseconds: dialNanoseconds)
         self.client = client
         client.timeoutNanoseconds = settings.requestTimeoutNanoseconds
-        client.channel.metadata = credentials
+        client.channel.metadata = credentials ?? []
         return try call(client)
     }
 }
