@@ -127,6 +127,15 @@ def has_logged(member, text):
     return wait_until(lambda: text in member.log_tail(100_000), 60)
 
 
+def assert_keeps_watching(member, periods):
+    """Waits for this many periods of two seconds without events, after each of which the member logs a line."""
+    def line_count():
+        return member.log_tail(100_000).count("waiting for peers")
+    expected = line_count() + periods
+    assert wait_until(lambda: line_count() >= expected, 60), member.log_tail()
+    assert "retry connecting" not in member.log_tail(100_000)
+
+
 def register(keys, name):
     return keys.call("KV/Put", key=PREFIX + b"members/" + name, value=name + b"=http://127.0.0.1:1")["header"]["revision"]
 
@@ -176,12 +185,15 @@ def test_a_watch_outlasts_the_credentials_of_its_member(flags):
         for method, fields in (("UserAdd", {"name": b"root", "password": b"pw"}), ("RoleAdd", {"name": b"root"}),
                                ("UserGrantRole", {"user": b"root", "role": b"root"}), ("AuthEnable", {})):
             keys.call(f"Auth/{method}", **fields)
-        # The member logs this line after each check of its connection.
-        def line_count():
-            return member.log_tail(100_000).count("waiting for peers")
-        before = line_count()
-        assert wait_until(lambda: line_count() > before + 1), member.log_tail()
-        assert "retry connecting" not in member.log_tail(100_000)
+        assert_keeps_watching(member, periods=2)
+
+
+def test_a_watch_outlasts_a_registry_that_answers_no_request():
+    """A defragmentation blocks requests, too."""
+    with waiting_member("--discovery-request-timeout=1s", "--discovery-keepalive-timeout=10m") as (registry, _, member):
+        assert_keeps_watching(member, periods=1)
+        with paused(registry):
+            assert_keeps_watching(member, periods=3)
 
 
 def test_a_waiting_member_survives_a_compaction_of_the_registry():
@@ -195,6 +207,8 @@ def test_a_waiting_member_survives_a_compaction_of_the_registry():
 
 def test_a_waiting_member_notices_a_silent_registry():
     with waiting_member("--discovery-request-timeout=1s") as (registry, keys, member):
+        # By default, the gRPC core stops after two pings without a request.
+        assert_keeps_watching(member, periods=12)
         with paused(registry):
             assert has_logged(member, "retry connecting to discovery service"), member.log_tail()
         register(keys, b"second")

@@ -1,6 +1,5 @@
 import ClientAPI
 import Edge
-import GRPCCore
 import HTTP
 import HTTP2Filter
 import Logging
@@ -8,6 +7,7 @@ import Node
 import Primitives
 import Testing
 
+@testable import GRPCCore
 @testable import Server
 @testable import martlet
 
@@ -229,6 +229,21 @@ import Testing
             "--discovery-dial-timeout=1s", "--discovery-request-timeout=3s",
         ])
         #expect(discovering.server.bootstrap.source == .registry(registry))
+    }
+
+    @Test(
+        arguments: [
+            ("2s", "6s", [10_000, 6000]), ("1m", "0", [60_000, 20_000]), ("1ns", "1ns", [10_000, 1]),
+            ("10000h", "10000h", [.max, .max]), ("0", "6s", nil), ("-1s", "6s", nil),
+        ] as [(String, String, [Int32]?)])
+    func pingsOfDiscovery(time: String, timeout: String, milliseconds: [Int32]?) throws {
+        let source = try configuration([
+            "--discovery-endpoints=a:1", "--discovery-token=t", "--discovery-keepalive-time=\(time)",
+            "--discovery-keepalive-timeout=\(timeout)",
+        ]).server.bootstrap.source
+        let registry: RegistrySettings? = if case .registry(let registry) = source { registry } else { nil }
+        #expect(
+            try #require(registry).keepalive.map { [$0.intervalMilliseconds, $0.timeoutMilliseconds] } == milliseconds)
     }
 
     @Test func presentedEtcdVersion() throws {

@@ -1,4 +1,5 @@
 internal import Edge
+internal import GRPCCore
 internal import HTTP
 internal import Node
 internal import Platform
@@ -63,6 +64,9 @@ extension ProgramConfiguration {
             registry.password = flags.text("discovery-password")
             let times = ["discovery-dial-timeout", "discovery-request-timeout"].map { max(0, flags.nanoseconds($0)) }
             registry.requestTimeoutNanoseconds = times.reduce(0) { $0 &+ UInt64($1) }
+            registry.keepalive = ClientKeepalive(
+                intervalNanoseconds: flags.nanoseconds("discovery-keepalive-time"),
+                timeoutNanoseconds: flags.nanoseconds("discovery-keepalive-timeout"))
             return .registry(registry)
         }
         if !flags.text("discovery-srv").isEmpty {

@@ -24,11 +24,17 @@ package final class GRPCClientChannel {
     package let waker: GRPCWaker
 
     /// Creates a client on a tunnel to an endpoint. It never reconnects.
-    convenience init(_ tunnel: Tunnel, to endpoint: HTTPEndpoint) {
+    convenience init(_ tunnel: Tunnel, to endpoint: HTTPEndpoint, keepalive: ClientKeepalive?) {
         assertAlways(GRPCLibrary.isStarted)
         var arguments = ChannelArguments.client
         arguments.add(endpoint.authority, forKey: GRPC_ARG_DEFAULT_AUTHORITY)
         arguments.add(endpoint.isSecure ? "https" : "http", forKey: GRPC_ARG_HTTP2_SCHEME)
+        if let keepalive {
+            arguments.add(keepalive.intervalMilliseconds, forKey: GRPC_ARG_KEEPALIVE_TIME_MS)
+            arguments.add(keepalive.timeoutMilliseconds, forKey: GRPC_ARG_KEEPALIVE_TIMEOUT_MS)
+            // Otherwise, the pings of a quiet stream would end after the second.
+            arguments.add(0, forKey: GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA)
+        }
         let credentials = unsafe grpc_insecure_credentials_create()
         defer { unsafe grpc_channel_credentials_release(credentials) }
         unsafe self.init(
@@ -103,6 +109,23 @@ package final class GRPCClientChannel {
         unsafe grpc_channel_destroy(channel)
         for slot in slots { slot.destroy() }
         slots.removeAll()
+    }
+}
+
+/// The HTTP/2 pings of a client with open calls. A ping without a response ends these calls with `Unavailable`.
+package struct ClientKeepalive: Equatable, Sendable {
+    let intervalMilliseconds: Int32
+    let timeoutMilliseconds: Int32
+
+    /// Follows etcd's client (grpc-go, `keepalive.ClientParameters`). Returns nil unless the interval is positive.
+    ///
+    /// - Parameters:
+    ///   - intervalNanoseconds: Time without input before a ping. It is raised to 10 s.
+    ///   - timeoutNanoseconds: Time to wait for the response; 20 s unless it is positive.
+    package init?(intervalNanoseconds: Int64, timeoutNanoseconds: Int64) {
+        guard intervalNanoseconds > 0 else { return nil }
+        intervalMilliseconds = max(Int32(clamping: intervalNanoseconds / 1_000_000), 10_000)
+        timeoutMilliseconds = timeoutNanoseconds > 0 ? max(Int32(clamping: timeoutNanoseconds / 1_000_000), 1) : 20_000
     }
 }
 

@@ -148,7 +148,6 @@ enum FlagTable {
     /// Flags for discovering the other members of a cluster.
     private static let discovery: [Flag] = {
         let gone = Flag.Effect.none("a member with data ignores it, and a new member needs --discovery-endpoints")
-        let none = Flag.Effect.none("requests have a timeout, and connections send no pings")
         return [
             Flag("discovery", .text, "", "URL of etcd's v2 discovery service.", gone),
             Flag("discovery-proxy", .text, "", "HTTP proxy for requests to --discovery.", gone),
@@ -165,8 +164,9 @@ enum FlagTable {
             Flag("discovery-dial-timeout", .duration, "2s", "Timeout of connections to the other etcd cluster."),
             Flag("discovery-request-timeout", .duration, "5s", "Timeout of requests to the other etcd cluster."),
             Flag(
-                "discovery-keepalive-time", .duration, "2s", "Time between two pings to the other etcd cluster.", none),
-            Flag("discovery-keepalive-timeout", .duration, "6s", "Timeout of these pings.", none),
+                "discovery-keepalive-time", .duration, "2s",
+                "Idle time before a ping to the other etcd cluster; at least 10s are used (0 is never)."),
+            Flag("discovery-keepalive-timeout", .duration, "6s", "Timeout of these pings."),
             Flag(
                 "discovery-insecure-transport", .boolean, "true",
                 "Whether discovery uses no TLS if the first endpoint has no scheme and no certificates are set."),

@@ -26,9 +26,11 @@ package final class EtcdClient {
     /// - Parameters:
     ///   - tls: A context with the role `grpcClient`, which a secure endpoint requires.
     ///   - dialNanoseconds: Timeout of the lookup with the TCP handshake, and that of the TLS handshake.
+    ///   - keepalive: Nil to send no pings.
     /// - Throws: `DeadlineExceeded` after a timeout, and otherwise `Unavailable` with the reason.
     package init(
-        connectingTo endpoint: HTTPEndpoint, tls: TLSContext?, dialNanoseconds: UInt64 = 10_000_000_000
+        connectingTo endpoint: HTTPEndpoint, tls: TLSContext?, dialNanoseconds: UInt64 = 10_000_000_000,
+        keepalive: ClientKeepalive? = nil
     ) throws(EtcdError) {
         var settings = Dialer.Settings(tls: tls)
         settings.connectNanoseconds = dialNanoseconds
@@ -36,7 +38,7 @@ package final class EtcdClient {
         do {
             let tunnel = try Tunnel(to: endpoint, settings)
             self.tunnel = tunnel
-            channel = GRPCClientChannel(tunnel, to: endpoint)
+            channel = GRPCClientChannel(tunnel, to: endpoint, keepalive: keepalive)
         } catch {
             throw Self.error(for: error)
         }

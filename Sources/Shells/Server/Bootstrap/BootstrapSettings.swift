@@ -1,4 +1,5 @@
 package import Edge
+package import GRPCCore
 
 /// The cluster that a member without data creates or joins.
 public struct BootstrapSettings: Equatable, Sendable {
@@ -36,6 +37,8 @@ public struct RegistrySettings: Equatable, Sendable {
     /// Timeout of a request in nanoseconds: the sum of `--discovery-dial-timeout` and `--discovery-request-timeout`. It
     /// also limits the first attempt to connect to one of several endpoints.
     public var requestTimeoutNanoseconds: UInt64 = 7_000_000_000
+    /// Nil for connections without pings (`--discovery-keepalive-time` and `--discovery-keepalive-timeout`).
+    package var keepalive = ClientKeepalive(intervalNanoseconds: 2_000_000_000, timeoutNanoseconds: 6_000_000_000)
     /// Certificates for TLS; nil for connections without TLS (`--discovery-cert` and others).
     package var certificates: CertificateFiles?
     /// Empty for none (`--discovery-user`).

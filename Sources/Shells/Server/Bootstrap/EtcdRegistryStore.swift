@@ -10,7 +10,7 @@ final class EtcdRegistryStore {
     private static let soleDialNanoseconds: UInt64 = 20_000_000_000
     /// Maximum timeout of a connection attempt in nanoseconds.
     private static let maxDialNanoseconds: UInt64 = 60_000_000_000
-    /// Time in nanoseconds without events after which a request checks the connection of a watch.
+    /// Time in nanoseconds without events after which `changes` returns.
     private static let quietNanoseconds: UInt64 = 2_000_000_000
 
     private let settings: RegistrySettings
@@ -66,7 +66,7 @@ final class EtcdRegistryStore {
     /// Continues the open watch, or opens one at this revision.
     func changes(of prefix: Bytes, from revision: Int64) throws(EtcdError) -> BootstrapResponse {
         let response = try atAnyEndpoint { client throws(EtcdError) in
-            try nextChanges(watch ?? openWatch(of: prefix, from: revision, client), of: prefix, client)
+            try nextChanges(of: prefix, from: revision, client)
         }
         if case .compacted = response { close() }
         return response
@@ -84,10 +84,16 @@ final class EtcdRegistryStore {
         return stream
     }
 
-    private func nextChanges(_ stream: EtcdStream<WatchRequest, WatchResponse>, of prefix: Bytes, _ client: EtcdClient)
-        throws(EtcdError) -> BootstrapResponse
+    /// A confirmed watch ends only with its stream or connection, because a compaction can hide events from the next.
+    private func nextChanges(of prefix: Bytes, from revision: Int64, _ client: EtcdClient) throws(EtcdError)
+        -> BootstrapResponse
     {
-        while let event = stream.next(timeoutNanoseconds: Self.quietNanoseconds) {
+        var isConfirmed = watch != nil
+        let stream = watch ?? openWatch(of: prefix, from: revision, client)
+        while let event = stream.next(
+            timeoutNanoseconds: isConfirmed ? Self.quietNanoseconds : settings.requestTimeoutNanoseconds)
+        {
+            isConfirmed = true
             switch event {
             case .failed(let error): throw error
             case .finished: throw EtcdError(.unavailable, "the watch has ended")
@@ -98,12 +104,7 @@ final class EtcdRegistryStore {
                 if !response.events.isEmpty { return .changes(response.events.compactMap(\.kv)) }
             }
         }
-        // A watch is also quiet if its connection is broken. It needs neither a quorum nor a valid token to continue,
-        // so any response of the server suffices.
-        var probe = RangeRequest()
-        (probe.key, probe.serializable) = (prefix, true)
-        let result = client.call("/etcdserverpb.KV/Range", probe, returning: RangeResponse.self)
-        if case .failure(let error) = result, [.deadlineExceeded, .unavailable].contains(error.code) { throw error }
+        guard isConfirmed else { throw EtcdError(.deadlineExceeded, "the watch was not confirmed") }
         return .changes([])
     }
 
@@ -156,7 +157,8 @@ final class EtcdRegistryStore {
             guard error.code != .deadlineExceeded else { throw error }
             close()
         }
-        let client = try EtcdClient(connectingTo: endpoints[current], tls: tls, dialNanoseconds: dialNanoseconds)
+        let client = try EtcdClient(
+            connectingTo: endpoints[current], tls: tls, dialNanoseconds: dialNanoseconds, keepalive: settings.keepalive)
         self.client = client
         client.timeoutNanoseconds = settings.requestTimeoutNanoseconds
         client.channel.metadata = credentials ?? []
