@@ -5,7 +5,6 @@ import shutil
 import signal
 import socket
 import tempfile
-import time
 
 import pytest
 
@@ -197,18 +196,6 @@ def test_a_watch_outlasts_a_registry_that_answers_no_request():
             assert_keeps_watching(member, periods=3)
 
 
-def test_a_new_watch_waits_for_its_confirmation():
-    with waiting_member("--discovery-request-timeout=1s", "--discovery-keepalive-timeout=10m") as (registry, keys, member):
-        assert_keeps_watching(member, periods=1)
-        with paused(member):
-            restart(registry, keys)
-            registry.process.send_signal(signal.SIGSTOP)
-        # Twice the timeout of a request, which includes that of a dial.
-        time.sleep(6)
-        registry.process.send_signal(signal.SIGCONT)
-        assert_keeps_watching(member, periods=1)
-
-
 def test_a_waiting_member_survives_a_compaction_of_the_registry():
     with waiting_member() as (registry, keys, member):
         with paused(member):
@@ -219,7 +206,7 @@ def test_a_waiting_member_survives_a_compaction_of_the_registry():
 
 
 def test_a_waiting_member_notices_a_silent_registry():
-    with waiting_member("--discovery-keepalive-timeout=3s") as (registry, keys, member):
+    with waiting_member("--discovery-request-timeout=1s") as (registry, keys, member):
         # By default, the gRPC core stops after two pings without a request.
         assert_keeps_watching(member, periods=12)
         with paused(registry):

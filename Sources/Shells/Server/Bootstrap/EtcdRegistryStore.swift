@@ -84,15 +84,16 @@ final class EtcdRegistryStore {
         return stream
     }
 
-    /// A watch ends only with its stream or connection, because a compaction can hide events from the next.
+    /// A confirmed watch ends only with its stream or connection, because a compaction can hide events from the next.
     private func nextChanges(of prefix: Bytes, from revision: Int64, _ client: EtcdClient) throws(EtcdError)
         -> BootstrapResponse
     {
-        // Only pings limit the wait for the confirmation. If they fail, the next endpoint follows.
-        var timeout = watch == nil ? .max : Self.quietNanoseconds
+        var isConfirmed = watch != nil
         let stream = watch ?? openWatch(of: prefix, from: revision, client)
-        while let event = stream.next(timeoutNanoseconds: timeout) {
-            timeout = Self.quietNanoseconds
+        while let event = stream.next(
+            timeoutNanoseconds: isConfirmed ? Self.quietNanoseconds : settings.requestTimeoutNanoseconds)
+        {
+            isConfirmed = true
             switch event {
             case .failed(let error): throw error
             case .finished: throw EtcdError(.unavailable, "the watch has ended")
@@ -103,6 +104,7 @@ final class EtcdRegistryStore {
                 if !response.events.isEmpty { return .changes(response.events.compactMap(\.kv)) }
             }
         }
+        guard isConfirmed else { throw EtcdError(.deadlineExceeded, "the watch was not confirmed") }
         return .changes([])
     }
 
