@@ -49,6 +49,15 @@ import Testing
         #expect(forget(log(1, applied: 1, byteCount: 1_000_000)) == 1)
     }
 
+    @Test(arguments: [UInt64.max, UInt64.max / 10 * 9])
+    func theByteLimitAppliesWithAnyNumberOfEntries(entryCount: UInt64) {
+        var settings = Self.settings
+        settings.snapshotCatchUpEntryCount = entryCount
+        let retention = LogRetention(settings: settings, neededIndex: nil)
+        #expect(retention.compactionIndex(of: log(60, applied: 60, byteCount: 1000)) == LogIndex(50))
+        #expect(retention.compactionIndex(of: log(300, applied: 300, byteCount: 10)) == .zero)
+    }
+
     @Test func entriesAfterASnapshotInTransferAreKept() {
         #expect(forget(log(300, applied: 300, byteCount: 10), needed: 20) == 20)
         #expect(forget(log(300, applied: 300, byteCount: 10), needed: 250) == 200)

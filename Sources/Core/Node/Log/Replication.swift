@@ -246,8 +246,10 @@ struct LogRetention {
     func compactionIndex(of log: RaftLog) -> LogIndex {
         // Removing entries moves the remaining ones. Wait until the limit is exceeded by an eighth.
         let heldCount = log.appliedIndex.rawValue - log.compactedIndex.rawValue
+        // The entry limit comes from a flag, so a sum with it could overflow.
+        let excessCount = heldCount - min(heldCount, entryLimit)
         let byteLimit = byteLimit
-        guard heldCount > entryLimit + entryLimit / 8 || log.byteCount > byteLimit + byteLimit / 8 else {
+        guard excessCount > entryLimit / 8 || log.byteCount > byteLimit + byteLimit / 8 else {
             return log.compactedIndex
         }
         var index = log.compactedIndex
