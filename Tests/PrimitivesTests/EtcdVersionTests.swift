@@ -5,6 +5,7 @@ import Testing
     @Test func versionsOfEtcdAreParsed() {
         #expect(EtcdVersion("3.6.14") == EtcdVersion(major: 3, minor: 6, patch: 14))
         #expect(EtcdVersion("3.8.0-alpha.0") == EtcdVersion(major: 3, minor: 8))
+        #expect(EtcdVersion("3.9223372036854775807.0") == EtcdVersion(major: 3, minor: .max))
         #expect(EtcdVersion("3.6.0")?.description == "3.6.0")
     }
 

@@ -16,7 +16,7 @@ package struct EtcdVersion: Hashable, Comparable, Sendable, CustomStringConverti
     package init?(_ text: String) {
         let release = text.prefix { $0 != "-" && $0 != "+" }
         let parts = release.split(separator: ".", omittingEmptySubsequences: false).map { part in
-            part.utf8.allSatisfy { (0x30...0x39).contains($0) } && part.utf8.count <= 9 ? Int(part) : nil
+            part.utf8.allSatisfy { (0x30...0x39).contains($0) } ? Int(part) : nil
         }
         guard parts.count == 3, let major = parts[0], let minor = parts[1], let patch = parts[2] else { return nil }
         self.init(major: major, minor: minor, patch: patch)
