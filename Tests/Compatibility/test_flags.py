@@ -358,6 +358,24 @@ def test_link_and_systemd():
         check("a link named etcd starts the server, which notifies systemd when it is ready", message == b"READY=1" and process.wait(20) == 0, message)
 
 
+def test_a_full_queue_of_systemd_delays_only_the_notification(monkeypatch):
+    name = f"martlet-notify-{os.getpid()}"
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as supervisor, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as other:
+        supervisor.bind("\0" + name)
+        supervisor.settimeout(20)
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                other.sendto(b"x", socket.MSG_DONTWAIT, supervisor.getsockname())
+        monkeypatch.setenv("NOTIFY_SOCKET", "@" + name)
+        with Server() as server:
+            assert server.stop() == 0
+            with server.start().client() as client:
+                client.call("KV/Put", key=b"key")
+            while (message := supervisor.recv(100)) == b"x":
+                pass
+            assert message == b"READY=1"
+
+
 def test_preloaded_library():
     """Preloads a library that changes the environment. Swift's runtime finds the command line next to the environment, and must still find it."""
     compiler = shutil.which("clang", path=os.pathsep.join([os.path.dirname(os.path.realpath(shutil.which("swift") or "")), os.environ["PATH"]]))

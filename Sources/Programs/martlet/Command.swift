@@ -156,12 +156,17 @@ enum Command {
 
     /// Notifies systemd that clients are served, if it requested this.
     private static func notifySupervisor(_ socket: String?, _ log: Logger) {
-        switch SystemdNotification.ready(socket: socket) {
-        case .notWanted: break
-        case .sent: log.info("successfully notified init daemon")
-        case .failed(let number):
-            log.error("failed to notify systemd for readiness", metadata: ["error": "\(SystemError.text(number))"])
+        guard let socket else { return }
+        @Sendable func notify() {
+            switch SystemdNotification.ready(socket: socket) {
+            case .notWanted: break
+            case .sent: log.info("successfully notified init daemon")
+            case .failed(let number):
+                log.error("failed to notify systemd for readiness", metadata: ["error": "\(SystemError.text(number))"])
+            }
         }
+        // The supervisor's queue can be full. The member itself waits for it only at the limit of threads.
+        if createThread(name: "notify", notify) != 0 { notify() }
     }
 
     /// Logs a configuration error. The configured log outputs do not exist yet.

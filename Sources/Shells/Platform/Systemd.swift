@@ -13,6 +13,7 @@ package enum SystemdNotification {
     }
 
     /// Sends `READY=1` to the socket in `NOTIFY_SOCKET`, which is a path, or an abstract name that begins with `@`.
+    /// Blocks while the queue of that socket is full.
     package static func ready(socket name: String?) -> Outcome {
         guard let name, !name.isEmpty else { return .notWanted }
         let error = UnixDatagram.send(Bytes(text: "READY=1"), to: name)
