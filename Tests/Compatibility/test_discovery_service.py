@@ -1,11 +1,14 @@
 """Starts members that find each other through the keys of a real etcd."""
+import concurrent.futures
 import contextlib
 import os
 import shutil
 import signal
 import socket
 import tempfile
+import threading
 
+import grpc
 import pytest
 
 from support.certificates import Authority, credentials
@@ -112,15 +115,58 @@ PREFIX = b"/_etcd/registry/t/"
 
 
 @contextlib.contextmanager
-def waiting_member(*flags):
-    """Yields a registry, its client, and a member that waits for a second one."""
-    with Server(binary=ETCD) as registry, registry.client() as keys, contextlib.closing(DiscoveredMember(
-            "m1", f"http://127.0.0.1:{free_port()}",
-            ["--discovery-endpoints", registry.endpoint, "--discovery-token", "t", "--log-level=debug", *flags])) as member:
-        keys.call("KV/Put", key=PREFIX + b"_config/size", value=b"2")
+def launched_member(keys, endpoint, flags):
+    keys.call("KV/Put", key=PREFIX + b"_config/size", value=b"2")
+    with contextlib.closing(DiscoveredMember(
+            "m1", f"http://127.0.0.1:{free_port()}", ["--discovery-endpoints", endpoint, "--discovery-token", "t", "--log-level=debug", *flags])) as member:
         member.launch()
         assert has_logged(member, "waiting for peers from discovery service"), member.log_tail()
+        yield member
+
+
+@contextlib.contextmanager
+def waiting_member(*flags):
+    """Yields a registry, its client, and a member that waits for a second one."""
+    with Server(binary=ETCD) as registry, registry.client() as keys, launched_member(keys, registry.endpoint, flags) as member:
         yield registry, keys, member
+
+
+class Relay(grpc.GenericRpcHandler):
+    """Forwards calls to a registry, and records their methods. It fails the first watches, and delays the others until `release` is set."""
+
+    def __init__(self, channel, failure_count):
+        self.channel, self.failure_count, self.methods, self.release = channel, failure_count, [], threading.Event()
+
+    def service(self, handler_call_details):
+        path = handler_call_details.method
+        self.methods.append(path.split("/")[-1])
+
+        def forward(requests, context):
+            if path.endswith("/Watch"):
+                if self.methods.count("Watch") <= self.failure_count:
+                    context.abort(grpc.StatusCode.UNAVAILABLE, "the relay has failed")
+                self.release.wait()
+            try:
+                yield from self.channel.stream_stream(path)(requests)
+            except grpc.RpcError as error:
+                context.abort(error.code(), error.details())
+        return grpc.stream_stream_rpc_method_handler(forward)
+
+
+@contextlib.contextmanager
+def relayed_member(*flags, failure_count=0):
+    """Yields a relay, a client of its registry, and a member that waits for a second one."""
+    with Server(binary=ETCD) as registry, registry.client() as keys, grpc.insecure_channel(registry.endpoint) as channel:
+        relay, endpoint = Relay(channel, failure_count), f"127.0.0.1:{free_port()}"
+        server = grpc.server(concurrent.futures.ThreadPoolExecutor(32), [relay], options=[("grpc.http2.max_ping_strikes", 0)])
+        server.add_insecure_port(endpoint)
+        server.start()
+        try:
+            with launched_member(keys, endpoint, ["--discovery-request-timeout=1s", *flags]) as member:
+                yield relay, keys, member
+        finally:
+            relay.release.set()
+            server.stop(None)
 
 
 def has_logged(member, text):
@@ -194,6 +240,28 @@ def test_a_watch_outlasts_a_registry_that_answers_no_request():
         assert_keeps_watching(member, periods=1)
         with paused(registry):
             assert_keeps_watching(member, periods=3)
+
+
+def test_a_watch_on_a_used_connection_waits_for_its_confirmation():
+    with relayed_member() as (relay, keys, member):
+        assert_keeps_watching(member, periods=3)
+        relay.release.set()
+        register(keys, b"second")
+        assert has_logged(member, ",second=http"), member.log_tail()
+        assert relay.methods.count("Watch") == 1
+
+
+def test_a_watch_on_a_new_connection_has_a_timeout():
+    """Otherwise, an endpoint that only answers pings would hide the others."""
+    with relayed_member(failure_count=1) as (_, _, member):
+        assert has_logged(member, "the watch was not confirmed"), member.log_tail()
+
+
+def test_a_new_connection_logs_in_again():
+    """A restored registry does not answer a request with a token of its previous history."""
+    with relayed_member("--discovery-user=u", "--discovery-password=pw", failure_count=1) as (relay, _, _):
+        assert wait_until(lambda: relay.methods.count("Watch") >= 2)
+        assert relay.methods[relay.methods.index("Watch"):][:3] == ["Watch", "Authenticate", "Watch"]
 
 
 def test_a_waiting_member_survives_a_compaction_of_the_registry():

@@ -22,8 +22,8 @@ final class EtcdRegistryStore {
     private var client: EtcdClient?
     /// The open watch of that client.
     private var watch: EtcdStream<WatchRequest, WatchResponse>?
-    /// The metadata with the user's token; nil before the login, and empty if the registry needs no token.
-    private var credentials: [GRPCMetadataEntry]?
+    /// Whether that client has completed a call.
+    private var isClientUsed = false
     /// Timeout of a connection attempt in nanoseconds. It doubles if no endpoint succeeds and one has timed out, so
     /// that a slow lookup or handshake can complete.
     private var dialNanoseconds: UInt64
@@ -52,6 +52,7 @@ final class EtcdRegistryStore {
     /// Closes the connection. Must be called after the last request.
     func close() {
         watch = nil
+        isClientUsed = false
         client.take()?.close()
     }
 
@@ -84,16 +85,17 @@ final class EtcdRegistryStore {
         return stream
     }
 
-    /// A confirmed watch ends only with its stream or connection, because a compaction can hide events from the next.
+    /// Once the endpoint has answered, a watch ends only with its stream or connection, because a compaction can hide
+    /// events from the next. A defragmentation can delay the confirmation, too.
     private func nextChanges(of prefix: Bytes, from revision: Int64, _ client: EtcdClient) throws(EtcdError)
         -> BootstrapResponse
     {
-        var isConfirmed = watch != nil
+        var hasAnswered = isClientUsed
         let stream = watch ?? openWatch(of: prefix, from: revision, client)
         while let event = stream.next(
-            timeoutNanoseconds: isConfirmed ? Self.quietNanoseconds : settings.requestTimeoutNanoseconds)
+            timeoutNanoseconds: hasAnswered ? Self.quietNanoseconds : settings.requestTimeoutNanoseconds)
         {
-            isConfirmed = true
+            hasAnswered = true
             switch event {
             case .failed(let error): throw error
             case .finished: throw EtcdError(.unavailable, "the watch has ended")
@@ -104,7 +106,7 @@ final class EtcdRegistryStore {
                 if !response.events.isEmpty { return .changes(response.events.compactMap(\.kv)) }
             }
         }
-        guard isConfirmed else { throw EtcdError(.deadlineExceeded, "the watch was not confirmed") }
+        guard hasAnswered else { throw EtcdError(.deadlineExceeded, "the watch was not confirmed") }
         return .changes([])
     }
 
@@ -127,20 +129,12 @@ final class EtcdRegistryStore {
         var hasTimedOut = false
         for _ in endpoints {
             do throws(EtcdError) {
-                // Without a password, etcd's client does not log in (etcd v3.6 `client/v3/client.go`, `newClient`).
-                if !settings.user.isEmpty, !settings.password.isEmpty, credentials == nil {
-                    credentials = try withClient { client throws(EtcdError) in
-                        try client.authenticate(user: settings.user, password: settings.password)
-                        return client.channel.metadata
-                    }
-                }
-                return try withClient(call)
+                return try atCurrentEndpoint(call)
             } catch {
                 failure = error
                 hasTimedOut = hasTimedOut || error.code == .deadlineExceeded
-                // The connection may be silent, or the token may have expired.
+                // The connection may be silent.
                 close()
-                credentials = nil
                 current = (current + 1) % endpoints.count
             }
         }
@@ -148,20 +142,45 @@ final class EtcdRegistryStore {
         throw failure
     }
 
-    /// Makes an idempotent call to the current endpoint. If a used connection fails, the call is repeated on a new one,
-    /// because servers and proxies can close a connection after any request.
-    private func withClient<Value>(_ call: (EtcdClient) throws(EtcdError) -> Value) throws(EtcdError) -> Value {
+    /// Makes an idempotent call. If a used connection fails, the call is repeated after a new login, because the token
+    /// may have become invalid.
+    private func atCurrentEndpoint<Value>(_ call: (EtcdClient) throws(EtcdError) -> Value) throws(EtcdError) -> Value {
+        if let value = try onUsedConnection(call) { return value }
+        var credentials: [GRPCMetadataEntry] = []
+        // Without a password, etcd's client does not log in (etcd v3.6 `client/v3/client.go`, `newClient`).
+        if !settings.user.isEmpty, !settings.password.isEmpty {
+            credentials = try onNewConnection(credentials: []) { client throws(EtcdError) in
+                try client.authenticate(user: settings.user, password: settings.password)
+                return client.channel.metadata
+            }
+            if let value = try onUsedConnection(call) { return value }
+        }
+        return try onNewConnection(credentials: credentials, call)
+    }
+
+    /// Returns nil if there is no connection, or if the call fails before its timeout. Servers and proxies can close a
+    /// connection after any request, including the login.
+    private func onUsedConnection<Value>(_ call: (EtcdClient) throws(EtcdError) -> Value) throws(EtcdError) -> Value? {
+        guard let client else { return nil }
         do throws(EtcdError) {
-            if let client { return try call(client) }
+            return try call(client)
         } catch {
             guard error.code != .deadlineExceeded else { throw error }
             close()
+            return nil
         }
+    }
+
+    private func onNewConnection<Value>(
+        credentials: [GRPCMetadataEntry], _ call: (EtcdClient) throws(EtcdError) -> Value
+    ) throws(EtcdError) -> Value {
         let client = try EtcdClient(
             connectingTo: endpoints[current], tls: tls, dialNanoseconds: dialNanoseconds, keepalive: settings.keepalive)
         self.client = client
         client.timeoutNanoseconds = settings.requestTimeoutNanoseconds
-        client.channel.metadata = credentials ?? []
-        return try call(client)
+        client.channel.metadata = credentials
+        let value = try call(client)
+        isClientUsed = true
+        return value
     }
 }
