@@ -54,7 +54,8 @@ import Testing
         var settings = Self.settings
         settings.snapshotCatchUpEntryCount = entryCount
         let retention = LogRetention(settings: settings, neededIndex: nil)
-        #expect(retention.compactionIndex(of: log(60, applied: 60, byteCount: 1000)) == LogIndex(50))
+        let long = log(60, applied: 60, byteCount: 1000)
+        #expect(retention.compactionIndex(of: long).rawValue == forget(long))
         #expect(retention.compactionIndex(of: log(300, applied: 300, byteCount: 10)) == .zero)
     }
 
