@@ -28,6 +28,30 @@ import Testing
         #expect(handled > 0, "some messages had an effect")
     }
 
+    /// Only an empty log matches a message whose previous entry has term 0.
+    @Test(arguments: [UInt64(0), 1]) func aJoinerAppendsOnlyEntriesWithATerm(term: UInt64) {
+        let host = Scene.joiner.host(seed: 0)
+        var (message, entry) = (RaftMessage(), RaftEntry())
+        (entry.index, entry.term) = (1, term)
+        (message.type, message.from, message.to, message.term, message.entries) = (.app, 2, 1, 1, [entry])
+        host.does { $0.step(message) }
+        #expect(host.raft.log.lastIndex == LogIndex(term == 0 ? 0 : 1))
+    }
+
+    /// The write-ahead log would reject such an entry at the next start.
+    @Test(arguments: [RaftMessageType.prop, .app], [nil, [], [0x10, 0]] as [Bytes?])
+    func aChangeOfOneMemberNeedsData(type: RaftMessageType, data: Bytes?) {
+        let host = (type == .prop ? Scene.leader : .follower).host(seed: 0)
+        host.apply(100)
+        let (last, term) = (host.raft.log.lastIndex.rawValue, host.raft.term.rawValue)
+        var (message, entry) = (RaftMessage(), RaftEntry())
+        (entry.index, entry.term, entry.type, entry.data) = (last + 1, term, .confChange, data)
+        (message.type, message.from, message.to, message.term, message.entries) = (type, 2, 1, term, [entry])
+        (message.index, message.logTerm) = (last, host.raft.log.lastTerm.rawValue)
+        host.does { $0.step(message) }
+        #expect(host.raft.log.lastIndex.rawValue == (data?.isEmpty == false ? last + 1 : last))
+    }
+
     /// Encoded messages with random changes of their bytes.
     @Test func randomBytesDoNotCrash() {
         var decoded = 0

@@ -169,7 +169,7 @@ extension RaftMessage {
         guard to == member.rawValue, from != 0, from != to else { return false }
         guard max(term, logTerm, index, commit, rejectHint) <= Self.greatestNumber else { return false }
         switch type {
-        case .prop: return !entries.isEmpty && entries.allSatisfy(\.hasKnownType)
+        case .prop: return !entries.isEmpty && entries.allSatisfy(\.isWellFormed)
         case .readIndex: return entries.count == 1 && entries[0].encodedByteCount <= Self.maxReadContextByteCount
         case .readIndexResp: return term > 0 && entries.count == 1
         case .app: return term > 0 && logTerm <= term && hasEntriesInOrder
@@ -184,9 +184,9 @@ extension RaftMessage {
     /// Whether the entries have consecutive indexes after `index` and valid terms, as in the log of a leader of this
     /// term.
     private var hasEntriesInOrder: Bool {
-        var last = (index: index, term: logTerm)
+        var last = (index: index, term: max(1, logTerm))
         for entry in entries {
-            guard entry.hasKnownType, entry.index == last.index + 1, entry.term >= last.term, entry.term <= term else {
+            guard entry.isWellFormed, entry.index == last.index + 1, entry.term >= last.term, entry.term <= term else {
                 return false
             }
             last = (entry.index, entry.term)
@@ -196,8 +196,9 @@ extension RaftMessage {
 }
 
 extension RaftEntry {
-    fileprivate var hasKnownType: Bool {
-        type == .normal || type == .confChange || type == .confChangeV2
+    /// Whether the write-ahead log accepts the type with this data. It would reject other entries at the next start.
+    fileprivate var isWellFormed: Bool {
+        type == .normal || type == .confChangeV2 || (type == .confChange && data?.isEmpty == false)
     }
 }
 
