@@ -8,6 +8,21 @@ import Testing
 
 /// Written records can be read again after restarts, new segments and conflicts.
 @Suite struct LogRoundTripTests {
+    /// Such an entry leaves a joint configuration, and has the same fields as a state.
+    @Test(arguments: [nil, []] as [Bytes?]) func aChangeWithoutDataCanBeginATerm(data: Bytes?) throws {
+        let disk = makeDisk()
+        let writer = try makeLog(disk)
+        try writer.append(state: hardState(term: 2, vote: 1, commit: 1), entries: [entry(1, term: 2)])
+        var change = entry(2, term: 3, data)
+        change.type = .confChangeV2
+        try writer.append(state: hardState(term: 3, commit: 2), entries: [change])
+        try writer.sync()
+        writer.close()
+        let contents = try WALReader.read(disk: disk, directory: directory)
+        #expect(contents.entries.last == change)
+        #expect(contents.hardState == hardState(term: 3, commit: 2))
+    }
+
     @Test(arguments: 0..<20 as Range<UInt64>) func randomBatchesMatchTheModel(seed: UInt64) throws {
         var entropy = SeededEntropy(seed: seed)
         let disk = makeDisk()

@@ -142,9 +142,7 @@ struct RecordCollector {
         }
         // A state that is misread as an entry has no data. Raft writes only one configuration change without data: the
         // one that leaves a joint configuration. A state with the leader's term always precedes it.
-        if entry.data?.isEmpty ?? true, entry.type != .normal,
-            entry.type == .confChange || entry.term > hardState.term
-        {
+        if entry.isChangeWithoutData, entry.type == .confChange || entry.term > hardState.term {
             throw .invalid("a configuration change without data")
         }
         if let record = pendingSnapshot {
@@ -198,6 +196,8 @@ package enum EntryRetention: Sendable {
 }
 
 extension RaftEntry {
+    var isChangeWithoutData: Bool { type != .normal && data?.isEmpty ?? true }
+
     /// The entry with a digest instead of its data, unless it is a configuration change.
     fileprivate var withDigest: RaftEntry {
         guard type == .normal, let data, data.count > 12 else { return self }

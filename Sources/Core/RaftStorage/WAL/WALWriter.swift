@@ -75,6 +75,7 @@ package final class WALWriter {
         try orStop { () throws(WALError) in
             if hasUnsyncedEntries && !entries.isEmpty { try syncTail() }
             if offset >= settings.segmentByteCount { try cut() }
+            if let newState { announceTerm(of: newState, before: entries) }
             for entry in entries {
                 // The reader would reject such an entry.
                 assertAlways(
@@ -91,6 +92,15 @@ package final class WALWriter {
             try writeFrames()
             hasUnsyncedEntries = hasUnsyncedEntries || !entries.isEmpty
         }
+    }
+
+    /// Writes a new term before a configuration change without data, which the reader could not otherwise distinguish
+    /// from a damaged state. The commit index waits for the entries.
+    private func announceTerm(of newState: HardState, before entries: [RaftEntry]) {
+        guard newState.term > state.term, entries.contains(where: \.isChangeWithoutData) else { return }
+        var announced = newState
+        announced.commit = state.commit
+        encoder.append(.state, announced)
     }
 
     /// Makes all written data durable.
