@@ -52,6 +52,24 @@ import Testing
         #expect(host.raft.log.lastIndex.rawValue == (data?.isEmpty == false ? last + 1 : last))
     }
 
+    /// The acknowledgement of the first append may still wait for its sync.
+    @Test(arguments: [false, true]) func aLeaderCannotReplaceEntriesOfItsOwnAppend(timesOut: Bool) {
+        let host = Scene.follower.host(seed: 0)
+        let (last, lastTerm) = (host.raft.log.lastIndex.rawValue, host.raft.log.lastTerm.rawValue)
+        func append(term: UInt64) {
+            var (message, entry) = (RaftMessage(), RaftEntry())
+            (entry.index, entry.term) = (last + 1, term)
+            (message.type, message.from, message.to, message.term, message.entries) = (.app, 2, 1, 3, [entry])
+            (message.index, message.logTerm) = (last, lastTerm)
+            host.does { $0.step(message) }
+        }
+        append(term: 2)
+        if timesOut { host.does { $0.campaign() } }
+        #expect(host.raft.role == (timesOut ? .preCandidate : .follower))
+        append(term: 3)
+        #expect(host.raft.log.lastTerm == Term(2))
+    }
+
     /// Encoded messages with random changes of their bytes.
     @Test func randomBytesDoNotCrash() {
         var decoded = 0

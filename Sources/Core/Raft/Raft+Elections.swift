@@ -159,11 +159,11 @@ extension Raft {
         if term != self.term {
             self.term = term
             vote = .none
+            acceptedIndex = .zero
         }
         leader = .none
         leadTransferee = nil
         departureIndex = nil
-        acceptedIndex = .zero
         electionElapsedTicks = 0
         heartbeatElapsedTicks = 0
         drawElectionTimeout()
