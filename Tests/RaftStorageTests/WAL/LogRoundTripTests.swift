@@ -23,6 +23,22 @@ import Testing
         #expect(contents.hardState == hardState(term: 3, commit: 2))
     }
 
+    @Test func aChangeWithoutDataCanFollowABatchThatLostItsState() throws {
+        let disk = makeDisk()
+        let first = try makeLog(disk)
+        try first.append(state: hardState(term: 2, commit: 1), entries: [entry(1, term: 2)])
+        try first.append(state: nil, entries: [entry(2, term: 3)])
+        try first.sync()
+        first.close()
+        let (_, writer) = try reopenLog(disk)
+        var change = entry(3, term: 3)
+        change.type = .confChangeV2
+        try writer.append(state: nil, entries: [change])
+        try writer.sync()
+        writer.close()
+        #expect(try WALReader.read(disk: disk, directory: directory).entries.last == change)
+    }
+
     @Test(arguments: 0..<20 as Range<UInt64>) func randomBatchesMatchTheModel(seed: UInt64) throws {
         var entropy = SeededEntropy(seed: seed)
         let disk = makeDisk()

@@ -75,7 +75,7 @@ package final class WALWriter {
         try orStop { () throws(WALError) in
             if hasUnsyncedEntries && !entries.isEmpty { try syncTail() }
             if offset >= settings.segmentByteCount { try cut() }
-            if let newState { announceTerm(of: newState, before: entries) }
+            if entries.contains(where: \.isChangeWithoutData) { announceTerm(of: newState ?? self.state) }
             for entry in entries {
                 // The reader would reject such an entry.
                 assertAlways(
@@ -94,11 +94,12 @@ package final class WALWriter {
         }
     }
 
-    /// Writes a new term before a configuration change without data, which the reader could not otherwise distinguish
-    /// from a damaged state. The commit index waits for the entries.
-    private func announceTerm(of newState: HardState, before entries: [RaftEntry]) {
-        guard newState.term > state.term, entries.contains(where: \.isChangeWithoutData) else { return }
+    /// Writes the term before a configuration change without data, which the reader could not otherwise distinguish
+    /// from a damaged state. Even an old term may have no record, if a crash has interrupted its first batch.
+    private func announceTerm(of newState: HardState) {
+        assertAlways(newState.term > 0, "the state has a term")
         var announced = newState
+        // The new commit index must follow its entries.
         announced.commit = state.commit
         encoder.append(.state, announced)
     }
