@@ -61,7 +61,7 @@ extension SegmentReader {
 
     /// Returns true if the following records prove that the data at the offset had been synced.
     ///
-    /// A batch consists of entries and at most one state. Entries are synced before further entries are written, and a
+    /// No state lies between the entries of a batch. Entries are synced before further entries are written, and a
     /// snapshot record is always synced separately. If entries follow a state twice, or if any record follows a
     /// snapshot record, the preceding data was synced. It is then corrupt, not torn.
     mutating func hasSyncedRecords(from start: Int) throws(WALError) -> Bool {
