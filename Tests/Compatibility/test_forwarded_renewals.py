@@ -216,28 +216,36 @@ def test_renewals_do_not_wait_for_a_frozen_leader() -> None:
         check("the next leader serves all renewals", [response.get("TTL") for response in responses] == [600] * len(streams), len(responses))
 
 
+def start_calls(client: HTTP2Client, method: str, count: int) -> list:
+    """Starts calls for the lease 1, and returns their streams."""
+    streams = [client.open(headers(client.grpc_fields(method)), message(b"\x08\x01"), ends=True) for _ in range(count)]
+    client.flush()
+    return streams
+
+
 @contextlib.contextmanager
 def dropped_requests(count: int, method: str) -> Iterator[tuple]:
-    """Starts calls for a lease at a follower. A proxy drops the first 768, and forwards all later ones."""
+    """Starts up to 768 calls for a lease at a follower. A proxy drops their requests, and forwards all later ones."""
     with DroppingProxies() as proxies, contextlib.closing(Cluster(["martlet"] * 2, Settings(heartbeat=100, election=1000), proxies)) as cluster:
         proxies.thread.start()
         cluster.start().move_leader(cluster.members[0])
         cluster.call("Lease/LeaseGrant", ID=1, TTL=600)
         with HTTP2Client(cluster.members[1].endpoint) as client:
             proxies.drops = True
-            streams = [client.open(headers(client.grpc_fields(method)), message(b"\x08\x01"), ends=True) for _ in range(count)]
-            client.flush()
-            assert client.wait(lambda: len(proxies.dropped) >= min(count, 768))
+            streams = start_calls(client, method, count)
+            assert client.wait(lambda: len(proxies.dropped) >= count)
             proxies.drops = False
             yield proxies, client, streams
 
 
 def test_dropped_requests_do_not_block_the_others() -> None:
-    """etcd has no limit of forwarded requests. The calls time out after 7 s, and so before the dropped requests."""
-    with dropped_requests(1000, "Lease/LeaseTimeToLive") as (_, client, streams):
-        count = sum(client.finish(stream).grpc_status == (0, "") for stream in streams[768:])
-        check("the later calls succeed", count == 1000 - 768, count)
-        check("the first request is repeated", client.finish(streams[0]).grpc_status == (0, ""), streams[0])
+    """The dropped requests fill the follower's window. etcd has no limit of forwarded requests. Calls time out after 7 s."""
+    with dropped_requests(768, "Lease/LeaseTimeToLive") as (_, client, dropped):
+        count = sum(client.finish(stream).grpc_status == (0, "") for stream in start_calls(client, "Lease/LeaseTimeToLive", 232))
+        check("the later calls succeed", count == 232, count)
+        failures = {stream.grpc_status for stream in dropped} - {None, (0, "")}
+        check("they do not wait for the timeouts of the dropped requests", not failures, failures)
+        check("the first request is repeated", client.finish(dropped[0]).grpc_status == (0, ""), dropped[0])
 
 
 def test_a_dropped_renewal_is_repeated_before_its_call_times_out() -> None:
