@@ -164,6 +164,8 @@
     case rejectionOverridesTimeout
     /// One error at the leader's first URL sends all requests to the next one.
     case rareErrorsBeginDetours
+    /// After errors at a leader's first URL, requests begin at an outdated URL that reports all leases as missing.
+    case rejectionsBeginDetours
     /// Requests continue to use a leader's second URL after the first one works again.
     case detoursNeverEnd
     /// The renewals of all clients wait behind the many requests of one.

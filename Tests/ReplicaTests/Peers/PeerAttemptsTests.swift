@@ -71,12 +71,28 @@ import Testing
 
     private func takeTrial() -> Bool { detour.takeTrial(now: now) }
 
-    @Test(arguments: [200, 404]) func manySlowFailuresBeginADetour(status: Int) throws {
-        #expect(try beginDetour([0, 0, status]) == 16)
+    @Test func manySlowFailuresBeginADetour() throws {
+        #expect(try beginDetour([0, 0, 200]) == 16)
         #expect(try run([0, 0, 404]) == "c 404")
         #expect(try [run([200, 0, 0]), run([200, 200, 200])] == ["ca 200", "a 200"])
-        try beginDetour([0, 0, status])
+        try beginDetour([0, 0, 200])
         #expect(try run([0, 200]) == "ab 200", "the member has lost a URL")
+    }
+
+    /// Its server would report all leases as missing, even after the first URL works again.
+    @Test func aURLThatOnlyRejectsRequestsGetsNoDetour() throws {
+        #expect(try run([0, 200]) == "ab 200")
+        now += PeerDetour.intervalNanoseconds
+        #expect(try beginDetour([0, 404]) == nil)
+        #expect(try run([200, 404]) == "a 200")
+    }
+
+    /// Requests for missing leases occupy connections, too.
+    @Test(arguments: [true, false]) func oneSuccessAmongRejectionsBeginsADetour(isFirst: Bool) throws {
+        if isFirst { _ = try run([0, 200]) }
+        #expect(try beginDetour([0, 404]) == (isFirst ? 16 : nil))
+        if !isFirst { _ = try run([0, 200]) }
+        #expect(try run([0, 404]) == "b 404")
     }
 
     @Test func fastFailuresAndRejectionsAfterTimeoutsBeginNoDetour() throws {
@@ -103,9 +119,9 @@ import Testing
         #expect(try [run([status, 200], isTrial: true), run([status, 200])] == ["a \(status)", "a \(status)"])
     }
 
-    @Test(arguments: [(200, 10), (404, 2)]) func anUnusedDetourEnds(status: Int, intervalCount: UInt64) throws {
-        try beginDetour([0, status])
-        now += intervalCount * PeerDetour.intervalNanoseconds
+    @Test func anUnusedDetourEnds() throws {
+        try beginDetour([0, 200])
+        now += 10 * PeerDetour.intervalNanoseconds
         #expect(!takeTrial() && detour.route(now: now) == .direct)
     }
 

@@ -66,8 +66,9 @@ package struct PeerAttempts: Sendable {
         if endpoint == first {
             return detour.firstURLResponded(endsDetour: route != .direct && !Canary.detoursNeverEnd.isChosen, now: now)
         }
-        if let failureTime { detour.responded(at: endpoint, wastedNanoseconds: failureTime - startTime, now: now) }
-        if case .success = result { detour.succeeded(at: endpoint, now: now) }
+        guard let failureTime else { return }
+        let succeeded = if case .success = result { true } else { false }
+        detour.responded(at: endpoint, succeeded: succeeded, wastedNanoseconds: failureTime - startTime, now: now)
     }
 
     /// Whether a result concerns the request itself. Other ones can come from a proxy.
@@ -108,6 +109,8 @@ package struct PeerDetour: Sendable {
         /// The requests that another URL has served, and the total time of their failed attempts.
         var divertedCount = 0
         var wastedNanoseconds: UInt64 = 0
+        /// The URL of their latest success. A URL that only rejects requests may be outdated.
+        var workingEndpoint: HTTPEndpoint?
     }
 
     private struct Current {
@@ -117,8 +120,7 @@ package struct PeerDetour: Sendable {
     }
 
     static let intervalNanoseconds: UInt64 = 1_000_000_000
-    /// Time for which a success continues a detour. A fault synchronizes the clients, which then pause together. A URL
-    /// that only rejects requests may be outdated, so its detour ends after an interval without a trial.
+    /// Time after which a detour without a trial ends. A fault synchronizes the clients, which then pause together.
     private static let maxPauseNanoseconds = 10 * intervalNanoseconds
     /// Average number of failing attempts from which a detour begins. A member can always open about as many
     /// connections.
@@ -135,11 +137,11 @@ package struct PeerDetour: Sendable {
         return .detour(current.endpoint)
     }
 
-    /// Returns whether a trial must begin now, and then continues the detour for another interval.
+    /// Returns whether a trial must begin now, and then continues the detour.
     package mutating func takeTrial(now: UInt64) -> Bool {
         guard let old = current, now >= old.trialTime, now < old.endTime else { return false }
         current?.trialTime = now + Self.intervalNanoseconds
-        current?.endTime = max(old.endTime, now + 2 * Self.intervalNanoseconds)
+        current?.endTime = now + Self.maxPauseNanoseconds
         return true
     }
 
@@ -149,23 +151,24 @@ package struct PeerDetour: Sendable {
         counts.directCount += 1
     }
 
-    /// Counts a request that another URL has served. A detour begins if a fifth of the requests need it, and if they
-    /// occupy many connections.
-    fileprivate mutating func responded(at endpoint: HTTPEndpoint, wastedNanoseconds: UInt64, now: UInt64) {
+    /// Counts a request that another URL has served. A detour begins if a fifth of the requests need it, if they occupy
+    /// many connections, and if one of them has succeeded.
+    fileprivate mutating func responded(
+        at endpoint: HTTPEndpoint, succeeded: Bool, wastedNanoseconds: UInt64, now: UInt64
+    ) {
         advance(to: now)
         counts.divertedCount += 1
         counts.wastedNanoseconds += wastedNanoseconds
+        if succeeded || Canary.rejectionsBeginDetours.isChosen { counts.workingEndpoint = endpoint }
         let isNeeded =
             4 * counts.divertedCount >= counts.directCount
             && counts.wastedNanoseconds >= Self.maxFailingCount * Self.intervalNanoseconds
-        guard isNeeded || Canary.rareErrorsBeginDetours.isChosen, route(now: now) != .detour(endpoint) else { return }
+        guard isNeeded || Canary.rareErrorsBeginDetours.isChosen, let working = counts.workingEndpoint,
+            route(now: now) != .detour(working)
+        else { return }
         reached(.peerDetourBegan)
         current = Current(
-            endpoint: endpoint, trialTime: now + Self.intervalNanoseconds, endTime: now + 2 * Self.intervalNanoseconds)
-    }
-
-    fileprivate mutating func succeeded(at endpoint: HTTPEndpoint, now: UInt64) {
-        if route(now: now) == .detour(endpoint) { current?.endTime = now + Self.maxPauseNanoseconds }
+            endpoint: working, trialTime: now + Self.intervalNanoseconds, endTime: now + Self.maxPauseNanoseconds)
     }
 
     private mutating func advance(to now: UInt64) {

@@ -73,6 +73,7 @@ package struct CanaryHunt: Sendable {
     private static let distantLeader = "clients=50,faults=1,patience-milliseconds=0,delay-milliseconds=200"
     private static let waitingLeases = "leases=100,\(slowFollowers),commit-bytes=200,value-bytes=2000"
     private static let shortPatience = "clients=50,faults=8,urls=2,outdated-urls=0,patience-milliseconds=1000"
+    private static let secondURL = "clients=200,faults=8,urls=2,outdated-urls=0,patience-milliseconds=0"
     private static let outdatedURL = "clients=200,faults=8,urls=2,outdated-urls=1,patience-milliseconds=0"
     /// Leaders continue after a pause, and receive renewals before they learn of their successor.
     private static let pausedLeases =
@@ -124,7 +125,8 @@ package struct CanaryHunt: Sendable {
         case .leaseCheckpointLost: Self(.cluster, 30, "leases=60,faults.crash=60")
         case .lostAttemptsStay, .slowAttemptsRepeated: Self(.forwarding, 8, manyRenewals)
         case .abandonedAttemptsStay: Self(.forwarding, 10, shortPatience)
-        case .detoursNeverEnd, .rareErrorsBeginDetours, .rejectionOverridesTimeout: Self(.forwarding, 8, outdatedURL)
+        case .detoursNeverEnd, .rareErrorsBeginDetours: Self(.forwarding, 8, secondURL)
+        case .rejectionsBeginDetours, .rejectionOverridesTimeout: Self(.forwarding, 8, outdatedURL)
         case .forwardingIgnoresTurns: Self(.forwarding, 4, "\(distantLeader),greedy-calls=9000,greedy-clients=1")
         case .forwardingIgnoresAge: Self(.forwarding, 4, "\(distantLeader),greedy-calls=1600,greedy-clients=1600")
         case .locksShared, .cancellationUnlocks: Self(.cluster, 10, "locks=8")

@@ -16,7 +16,8 @@ internal import SimulatedPlatform
 /// * This also holds beside a client with thousands of renewals, and beside many clients that never pause.
 /// * A request that is only slow is not repeated.
 /// * The number of connections is limited, and none outlasts its client for long.
-/// * As in etcd, rare errors divert no other requests, and silence does not let an outdated URL decide.
+/// * As in etcd, an outdated URL decides only after an error of the first URL, and rare errors divert no other requests.
+/// * Soon after its last failure, requests begin at the first URL again.
 final class ForwardingSimulation {
     /// A request of the follower, or the trial of a detour.
     private struct Exchange {
@@ -24,7 +25,7 @@ final class ForwardingSimulation {
         let isTrial: Bool
         let startTime: Int
         var attempts: PeerAttempts
-        /// Whether a URL has failed or has dropped the request.
+        /// Whether the first URL has failed or has dropped the request.
         var hasFailed = false
         /// The first time at which the request's client had gone.
         var abandonedTime: Int?
@@ -55,6 +56,8 @@ final class ForwardingSimulation {
     private var fault: (kind: URLFault, endTime: Int)?
     /// The time from which new renewals must succeed.
     private var servedTime = 0
+    /// The latest end of a fault, or of a request with a failed attempt.
+    private var failureTime = 0
 
     private var leader: SimulatedMember { members[members[0].node.state.raft.role == .leader ? 0 : 1] }
     private var follower: SimulatedMember { members[members[0].node.state.raft.role == .leader ? 1 : 0] }
@@ -126,7 +129,7 @@ final class ForwardingSimulation {
         }
         trace.add("fault", "\(now): \(kind.rawValue) for \(duration) ms")
         try advance(duration)
-        fault = nil
+        (fault, failureTime) = (nil, now)
         // Dropped requests have timed out before the next fault.
         try advance(8000)
     }
@@ -195,6 +198,10 @@ final class ForwardingSimulation {
         if fault?.kind == .rareGatewayErrors, detour.route(now: time) != .direct {
             throw SimulationFailure("rare errors have diverted a request")
         }
+        // A trial needs a request, so it can follow a pause of all clients.
+        if fault == nil, now > failureTime + RenewingClients.interval + maxWait, detour.route(now: time) != .direct {
+            throw SimulationFailure("a request is diverted \(now - failureTime) ms after the last failure")
+        }
         for route in (detour.takeTrial(now: time) ? [.trial] : []) + [detour.route(now: time)] {
             let key = 2 * request.number + (route == .trial ? 1 : 0)
             exchanges[key] = Exchange(
@@ -209,8 +216,11 @@ final class ForwardingSimulation {
         guard let exchange = exchanges[key] else { return }
         guard let port = exchange.attempts.endpoint?.authority.last?.wholeNumberValue else {
             exchanges[key] = nil
-            if case .failure(.rejected(404, _)) = exchange.attempts.result, fault?.kind == .droppedRequests {
-                throw SimulationFailure("a lease is reported as missing, because its renewal was dropped")
+            if exchange.hasFailed { failureTime = now }
+            if case .failure(.rejected(404, _)) = exchange.attempts.result,
+                !exchange.hasFailed || fault?.kind == .droppedRequests
+            {
+                throw SimulationFailure("a lease is reported as missing without an error of the first URL")
             }
             if !exchange.isTrial {
                 follower.handle(.peer(.responded(exchange.request.number, exchange.attempts.result)))
@@ -219,7 +229,8 @@ final class ForwardingSimulation {
         }
         let delay = settings.delayMilliseconds
         guard port <= workingURLCount else {
-            return fail(key, .rejected(status: 404, text: "lease not found"), after: 2 * delay)
+            let rejection = PeerRequestError.rejected(status: 404, text: "lease not found")
+            return schedule(.result(exchange: key, .failure(rejection)), after: 2 * delay)
         }
         switch port == 1 ? fault?.kind : nil {
         case nil, .stall: schedule(.request(exchange: key), after: delay)

@@ -16,7 +16,7 @@ struct RenewingClients {
     }
 
     /// Time between a successful renewal and the next one.
-    private static let interval = 2000
+    static let interval = 2000
 
     private var clients: [Client] = []
     private var indices: [CallNumber: Int] = [:]
