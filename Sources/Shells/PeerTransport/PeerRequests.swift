@@ -35,12 +35,11 @@ enum PeerRequests {
         let (link, now) = (hub.link(request.to), hub.settings.clock.monotonicNanoseconds())
         let endpoints = link?.endpoints(of: request.peerURLs) ?? PeerEndpoints(request.peerURLs)
         if request.kind.isRepeatable, link?.detour.takeTrial(now: now) == true {
-            let trial = PeerAttempts(request.kind, at: endpoints, route: .trial, now: now)
+            let trial = PeerAttempts(request, at: endpoints, route: .trial, now: now)
             proceed(request, httpRequest, trial, hub) { _ in }
         }
         httpRequest.tag = request.number
-        let attempts = PeerAttempts(
-            request.kind, at: endpoints, route: link?.detour.route(now: now) ?? .direct, now: now)
+        let attempts = PeerAttempts(request, at: endpoints, route: link?.detour.route(now: now) ?? .direct, now: now)
         proceed(request, httpRequest, attempts, hub) { hub.sink(.responded(request.number, $0)) }
     }
 

@@ -11,6 +11,7 @@ import Testing
     private var now: UInt64 = 100_000_000_000
     /// The time between the start of a request and the results of its attempts.
     private var requestNanoseconds: UInt64 = 0
+    private var isLeaseKnown = false
 
     /// Runs a request to the hosts a, b and c. Returns the hosts of the attempts, and the final status.
     ///
@@ -22,7 +23,8 @@ import Testing
     {
         let urls = ["a", "b", "c"].prefix(statuses.count).map { Bytes(text: "http://\($0):1") }
         let route = isTrial ? .trial : detour.route(now: now)
-        var attempts = PeerAttempts(kind, at: PeerEndpoints(urls), route: route, now: now - requestNanoseconds)
+        let request = PeerRequest(number: 1, to: MemberID(2), peerURLs: urls, kind: kind, isLeaseKnown: isLeaseKnown)
+        var attempts = PeerAttempts(request, at: PeerEndpoints(urls), route: route, now: now - requestNanoseconds)
         var hosts = ""
         while let endpoint = attempts.endpoint {
             hosts += endpoint.authority.prefix(1)
@@ -71,28 +73,32 @@ import Testing
 
     private func takeTrial() -> Bool { detour.takeTrial(now: now) }
 
-    @Test func manySlowFailuresBeginADetour() throws {
-        #expect(try beginDetour([0, 0, 200]) == 16)
+    @Test(arguments: [200, 404]) func manySlowFailuresBeginADetour(status: Int) throws {
+        #expect(try beginDetour([0, 0, status]) == 16)
         #expect(try run([0, 0, 404]) == "c 404")
         #expect(try [run([200, 0, 0]), run([200, 200, 200])] == ["ca 200", "a 200"])
-        try beginDetour([0, 0, 200])
+        try beginDetour([0, 0, status])
         #expect(try run([0, 200]) == "ab 200", "the member has lost a URL")
     }
 
-    /// Its server would report all leases as missing, even after the first URL works again.
-    @Test func aURLThatOnlyRejectsRequestsGetsNoDetour() throws {
-        #expect(try run([0, 200]) == "ab 200")
-        now += PeerDetour.intervalNanoseconds
+    /// It would report all leases as missing, even after the first URL works again.
+    @Test func aURLThatDeniesKnownLeasesGetsNoDetour() throws {
+        isLeaseKnown = true
         #expect(try beginDetour([0, 404]) == nil)
-        #expect(try run([200, 404]) == "a 200")
+        #expect(try [run([0, 404]), run([200, 404])] == ["ab 404", "a 200"])
     }
 
-    /// Requests for missing leases occupy connections, too.
-    @Test(arguments: [true, false]) func oneSuccessAmongRejectionsBeginsADetour(isFirst: Bool) throws {
-        if isFirst { _ = try run([0, 200]) }
-        #expect(try beginDetour([0, 404]) == (isFirst ? 16 : nil))
-        if !isFirst { _ = try run([0, 200]) }
-        #expect(try run([0, 404]) == "b 404")
+    @Test(arguments: [200, 404]) func theFirstURLOverridesADetourThatDeniesAKnownLease(status: Int) throws {
+        try beginDetour([0, 404])
+        isLeaseKnown = true
+        #expect(try run([0, 404]) == "ba 0")
+        #expect(try [run([status, 404]), run([status, 404])] == ["ba \(status)", "a \(status)"])
+    }
+
+    @Test func aDetourMovesFromAnOutdatedURLToAnEarlierOne() throws {
+        isLeaseKnown = true
+        try beginDetour([0, 0, 200])
+        #expect(try [run([0, 200, 404]), run([0, 200, 404])] == ["cab 200", "b 200"])
     }
 
     @Test func fastFailuresAndRejectionsAfterTimeoutsBeginNoDetour() throws {

@@ -26,6 +26,14 @@ package struct PeerRequest: Sendable {
 
         /// Whether a second delivery of the request has no effect.
         package var isRepeatable: Bool { if case .promote = self { false } else { true } }
+
+        fileprivate var lease: LeaseID? {
+            switch self {
+            case .renewLease(let id): id
+            case .leaseTimeToLive(let request): LeaseID(request.id)
+            case .version, .hashKV, .promote: nil
+            }
+        }
     }
 
     /// Maximum number of requests that a follower forwards to its leader at a time. Each request needs a connection. A
@@ -38,12 +46,15 @@ package struct PeerRequest: Sendable {
     /// URLs to try in this order, until one responds.
     package let peerURLs: [Bytes]
     package let kind: Kind
+    /// Whether the request names a lease that exists on this member.
+    package let isLeaseKnown: Bool
 
-    package init(number: UInt64, to: MemberID, peerURLs: [Bytes], kind: Kind) {
+    package init(number: UInt64, to: MemberID, peerURLs: [Bytes], kind: Kind, isLeaseKnown: Bool = false) {
         self.number = number
         self.to = to
         self.peerURLs = peerURLs
         self.kind = kind
+        self.isLeaseKnown = isLeaseKnown
     }
 }
 
@@ -93,7 +104,9 @@ package final class PeerRequests {
     func send(_ kind: PeerRequest.Kind, to member: ClusterMember, completion: @escaping Completion) {
         lastNumber += 1
         completions[lastNumber] = completion
-        let request = PeerRequest(number: lastNumber, to: member.id, peerURLs: member.peerURLs, kind: kind)
+        let request = PeerRequest(
+            number: lastNumber, to: member.id, peerURLs: member.peerURLs, kind: kind,
+            isLeaseKnown: kind.lease.map { state.applier.leases.exists($0) } ?? false)
         state.emit(.peerRequest(request))
     }
 

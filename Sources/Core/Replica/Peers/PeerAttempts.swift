@@ -8,6 +8,7 @@ internal import Primitives
 /// Times are in nanoseconds of the monotonic clock.
 package struct PeerAttempts: Sendable {
     private let kind: PeerRequest.Kind
+    private let isLeaseKnown: Bool
     private let route: PeerDetour.Route
     private let first: HTTPEndpoint?
     /// The endpoint of the next attempt; nil if the request has ended.
@@ -23,8 +24,9 @@ package struct PeerAttempts: Sendable {
         .unreachable("the peer has no URL"))
 
     /// - Parameter route: A detour is ignored unless its endpoint is one of `endpoints`.
-    package init(_ kind: PeerRequest.Kind, at endpoints: PeerEndpoints, route: PeerDetour.Route, now: UInt64) {
-        (self.kind, self.route, first, startTime) = (kind, route, endpoints.all.first, now)
+    package init(_ request: PeerRequest, at endpoints: PeerEndpoints, route: PeerDetour.Route, now: UInt64) {
+        (kind, isLeaseKnown) = (request.kind, request.isLeaseKnown)
+        (self.route, first, startTime) = (route, endpoints.all.first, now)
         remaining = route == .trial ? endpoints.all.prefix(1) : endpoints.all[...]
         if case .detour(let detour) = route, remaining.contains(detour) {
             endpoint = detour
@@ -60,15 +62,24 @@ package struct PeerAttempts: Sendable {
     ) {
         let endpoint = advance()
         if case .failure = result, hasTimedOut { return failureTime = now }
+        if route == .detour(endpoint), endpoint != first, suggestsOutdatedURL(result) {
+            // etcd would ask the earlier URLs first.
+            return self.result = .failure(.unreachable("the peer URL may be outdated"))
+        }
         self.result = result
         guard isConclusive(result) else { return failureTime = now }
         self.endpoint = nil
         if endpoint == first {
             return detour.firstURLResponded(endsDetour: route != .direct && !Canary.detoursNeverEnd.isChosen, now: now)
         }
-        guard let failureTime else { return }
-        let succeeded = if case .success = result { true } else { false }
-        detour.responded(at: endpoint, succeeded: succeeded, wastedNanoseconds: failureTime - startTime, now: now)
+        guard let failureTime, !suggestsOutdatedURL(result) else { return }
+        detour.responded(at: endpoint, wastedNanoseconds: failureTime - startTime, now: now)
+    }
+
+    /// Whether a result denies a lease that this member knows, as the server of another cluster would.
+    private func suggestsOutdatedURL(_ result: Result<PeerResponse, PeerRequestError>) -> Bool {
+        guard case .failure(.rejected(404, _)) = result else { return false }
+        return isLeaseKnown && !Canary.rejectionsBeginDetours.isChosen
     }
 
     /// Whether a result concerns the request itself. Other ones can come from a proxy.
@@ -109,8 +120,6 @@ package struct PeerDetour: Sendable {
         /// The requests that another URL has served, and the total time of their failed attempts.
         var divertedCount = 0
         var wastedNanoseconds: UInt64 = 0
-        /// The URL of their latest success. A URL that only rejects requests may be outdated.
-        var workingEndpoint: HTTPEndpoint?
     }
 
     private struct Current {
@@ -151,24 +160,19 @@ package struct PeerDetour: Sendable {
         counts.directCount += 1
     }
 
-    /// Counts a request that another URL has served. A detour begins if a fifth of the requests need it, if they occupy
-    /// many connections, and if one of them has succeeded.
-    fileprivate mutating func responded(
-        at endpoint: HTTPEndpoint, succeeded: Bool, wastedNanoseconds: UInt64, now: UInt64
-    ) {
+    /// Counts a request that another URL has served. A detour begins if a fifth of the requests need it, and if they
+    /// occupy many connections.
+    fileprivate mutating func responded(at endpoint: HTTPEndpoint, wastedNanoseconds: UInt64, now: UInt64) {
         advance(to: now)
         counts.divertedCount += 1
         counts.wastedNanoseconds += wastedNanoseconds
-        if succeeded || Canary.rejectionsBeginDetours.isChosen { counts.workingEndpoint = endpoint }
         let isNeeded =
             4 * counts.divertedCount >= counts.directCount
             && counts.wastedNanoseconds >= Self.maxFailingCount * Self.intervalNanoseconds
-        guard isNeeded || Canary.rareErrorsBeginDetours.isChosen, let working = counts.workingEndpoint,
-            route(now: now) != .detour(working)
-        else { return }
+        guard isNeeded || Canary.rareErrorsBeginDetours.isChosen, route(now: now) != .detour(endpoint) else { return }
         reached(.peerDetourBegan)
         current = Current(
-            endpoint: working, trialTime: now + Self.intervalNanoseconds, endTime: now + Self.maxPauseNanoseconds)
+            endpoint: endpoint, trialTime: now + Self.intervalNanoseconds, endTime: now + Self.maxPauseNanoseconds)
     }
 
     private mutating func advance(to now: UInt64) {

@@ -13,6 +13,8 @@ package enum ForwardingRun: SeededRun {
         /// Number of renewals that further clients keep in progress, each for its own lease.
         var greedyCallCount = 0
         var greedyClientCount = 1
+        /// Number of the greedy renewals whose leases do not exist.
+        var missingLeaseCount = 0
         /// Time after which a client cancels its call; 0 if it waits for the member's timeout.
         var patienceMilliseconds: Int
         /// Time of a packet between the members.
@@ -33,6 +35,7 @@ package enum ForwardingRun: SeededRun {
             if clientCount == 50, patienceMilliseconds == 0 {
                 (delayMilliseconds, faultCount) = (200, 2)
                 (greedyCallCount, greedyClientCount) = [(9000, 1), (1600, 1600)][entropy.below(2)]
+                if greedyClientCount == 1 { missingLeaseCount = [0, greedyCallCount][entropy.below(2)] }
             }
         }
 
@@ -42,6 +45,7 @@ package enum ForwardingRun: SeededRun {
                 .init("urls", \.urlCount, smallest: 1), .init("outdated-urls", \.outdatedURLCount, smallest: 0),
                 .init("greedy-calls", \.greedyCallCount, smallest: 0),
                 .init("greedy-clients", \.greedyClientCount, smallest: 1),
+                .init("missing-leases", \.missingLeaseCount, smallest: 0),
                 .init("patience-milliseconds", \.patienceMilliseconds),
                 .init("delay-milliseconds", \.delayMilliseconds),
             ]

@@ -13,7 +13,8 @@ internal import SimulatedPlatform
 ///
 /// Raft's streams are open and keep working. Times are in milliseconds. The rules:
 /// * Once the fault has ended, or its errors have revealed a working URL, each renewal succeeds soon.
-/// * This also holds beside a client with thousands of renewals, and beside many clients that never pause.
+/// * This also holds beside a client with thousands of renewals, whose leases may be missing, and beside
+///   many clients that never pause.
 /// * A request that is only slow is not repeated.
 /// * The number of connections is limited, and none outlasts its client for long.
 /// * As in etcd, an outdated URL decides only after an error of the first URL, and rare errors divert no other requests.
@@ -62,8 +63,13 @@ final class ForwardingSimulation {
     private var leader: SimulatedMember { members[members[0].node.state.raft.role == .leader ? 0 : 1] }
     private var follower: SimulatedMember { members[members[0].node.state.raft.role == .leader ? 1 : 0] }
     /// A second until a loss probe or a trial, and the time to send all waiting requests. At a distant leader, the
-    /// trial, a last diverted attempt, the wait for the window and the renewal itself take five round trips.
-    private var maxWait: Int { max(2500, 1500 + 10 * settings.delayMilliseconds) }
+    /// trial, a last diverted attempt, the wait for the window and the renewal itself take five round trips. The
+    /// leader needs a read index for a missing lease, so two of these steps then take twice as long.
+    private var maxWait: Int {
+        max(2500, 1500 + (settings.missingLeaseCount > 0 ? 14 : 10) * settings.delayMilliseconds)
+    }
+    /// The leases with higher IDs do not exist.
+    private var leaseCount: Int { settings.clientCount + max(0, settings.greedyCallCount - settings.missingLeaseCount) }
     private var workingURLCount: Int { max(1, settings.urlCount - settings.outdatedURLCount) }
 
     init(seed: UInt64, settings: ForwardingRun.Settings) throws(SimulationFailure) {
@@ -109,7 +115,7 @@ final class ForwardingSimulation {
             guard now < 60_000 else { throw SimulationFailure("the members do not become ready") }
             try advance(Self.round)
         }
-        for index in 0..<settings.clientCount + settings.greedyCallCount {
+        for index in 0..<leaseCount {
             var request = LeaseGrantRequest()
             (request.id, request.ttl) = (Int64(index + 1), 3600)
             leader.call(.leaseGrant, request, CallNumber(rawValue: UInt64(index)))
@@ -206,7 +212,7 @@ final class ForwardingSimulation {
             let key = 2 * request.number + (route == .trial ? 1 : 0)
             exchanges[key] = Exchange(
                 request: request, isTrial: route == .trial, startTime: now,
-                attempts: PeerAttempts(request.kind, at: PeerEndpoints(request.peerURLs), route: route, now: time))
+                attempts: PeerAttempts(request, at: PeerEndpoints(request.peerURLs), route: route, now: time))
             try proceed(key)
         }
     }
@@ -218,6 +224,7 @@ final class ForwardingSimulation {
             exchanges[key] = nil
             if exchange.hasFailed { failureTime = now }
             if case .failure(.rejected(404, _)) = exchange.attempts.result,
+                case .renewLease(let id) = exchange.request.kind, id.rawValue <= leaseCount,
                 !exchange.hasFailed || fault?.kind == .droppedRequests
             {
                 throw SimulationFailure("a lease is reported as missing without an error of the first URL")
