@@ -17,7 +17,7 @@ internal import SimulatedPlatform
 ///   many clients that never pause.
 /// * A request that is only slow is not repeated.
 /// * The number of connections is limited, and none outlasts its client for long.
-/// * As in etcd, an outdated URL decides only after an error of the first URL, and rare errors divert no other requests.
+/// * As in etcd, an outdated URL decides only after an error of the first, and rare errors divert no other requests.
 /// * Soon after its last failure, requests begin at the first URL again.
 final class ForwardingSimulation {
     /// A request of the follower, or the trial of a detour.
