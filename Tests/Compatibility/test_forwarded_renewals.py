@@ -218,7 +218,7 @@ def test_renewals_do_not_wait_for_a_frozen_leader() -> None:
 
 def start_calls(client: HTTP2Client, method: str, count: int) -> list:
     """Starts calls for the lease 1, and returns their streams."""
-    streams = [client.open(headers(client.grpc_fields(method)), message(b"\x08\x01"), ends=True) for _ in range(count)]
+    streams = [client.start_call(method, ends=True, ID=1) for _ in range(count)]
     client.flush()
     return streams
 
